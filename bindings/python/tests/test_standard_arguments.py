@@ -238,6 +238,15 @@ def test_a_mistyped_url_does_not_become_a_file(tmp_path: Path, monkeypatch: pyte
         logdrive.Handler(text)
 
 
+@pytest.mark.parametrize("text", ["logs/app.log", "./logs/app", "{}/logs/app"])
+def test_the_directory_of_a_path_is_created(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, text: str) -> None:
+    monkeypatch.chdir(tmp_path)
+    path = text.format(tmp_path)
+    with contextlib.closing(logdrive.Handler(path, when="midnight")) as handler:
+        handler.handle(logging.makeLogRecord({"msg": "started", "levelno": logging.INFO, "name": "shop"}))
+    assert "started" in Path(path).read_text()
+
+
 def test_the_adapters_of_structlog_and_loguru_write_in_the_call(tmp_path: Path) -> None:
     path = tmp_path / "app.log"
     factory = LoggerFactory(f"file://{path}", linger="10s")

@@ -44,6 +44,8 @@ _INTERVAL_SECONDS_MAX = 366 * _DAY_SECONDS
 
 # A scheme, a port, a password, an unexpanded variable or a query.
 _SIGN_OF_URL = r"://|:\d+($|[,/?])|:.*@|\$|\?.*="
+# What cannot be a host and a topic: an explicit start, or a log's suffix below a plain name.
+_SIGN_OF_PATH = r"\.{0,2}/[^/]|[\w-]+/.*\.(log|txt|jsonl?)$"
 _URL_ESCAPES = str.maketrans({"%": "%25", "?": "%3F", "#": "%23", " ": "%20"})
 _DEVICES = {"/dev/stdout": "stdout://", "/dev/stderr": "stderr://"}
 
@@ -70,6 +72,8 @@ def is_path(target: object) -> bool:
         return isinstance(target, os.PathLike)
     if re.search(_SIGN_OF_URL, target):
         return False
+    if re.match(_SIGN_OF_PATH, target):
+        return True
     directory = os.path.dirname(target)
     return os.path.isdir(directory) if directory else "." in target
 
