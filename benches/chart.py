@@ -9,6 +9,7 @@ from html import escape
 from pathlib import Path
 
 DOCS = Path(__file__).resolve().parents[1] / "docs"
+ACCELERATED = "With `accelerate()` or `logdrive.basicConfig`"
 
 # Each bar is logdrive's cost divided by the alternative's. A group has its title and its bars, and a
 # bar has its label, the first cells of its row in the page, and its column.
@@ -18,10 +19,10 @@ GROUPS = [
         ("The slowest 0.1% of those calls", ["C++, a named logger"], "p99.9"),
         ("CPU per line to a file, at full rate", ["The usual load, to a file"], "Client CPU, ns"),
     ]),
-    ("Python logging to a file against FileHandler, at full rate", [
-        ("CPU per line, with accelerate()", ["With `accelerate()` or `logdrive.basicConfig`"],
-         "logdrive / `FileHandler`"),
-        ("CPU per line, without it", ["Without"], "logdrive / `FileHandler`"),
+    ("Python logging to a file, against FileHandler", [
+        ("CPU per line at full rate, with accelerate()", [ACCELERATED], "Full rate"),
+        ("CPU per line at full rate, without it", ["Without"], "Full rate"),
+        ("CPU per line at 10 lines/s, with accelerate()", [ACCELERATED], "10 lines/s"),
     ]),
     ("Java to a file, at full rate", [
         ("Time per line, against Logback's AsyncAppender", ["Logback / buffered `AsyncAppender`"],
@@ -38,7 +39,7 @@ GROUPS = [
         ("CPU per line at 100 lines/s", ["spdlog", "100", "rsyslog"], "Ratio"),
     ]),
 ]
-WIDTH, ROW, LEFT, UNIT = 800, 22, 390, 220
+WIDTH, ROW, LEFT, BAR_MAX = 800, 22, 390, 390
 BETTER, WORSE = "#1f6fb2", "#d9730d"
 
 
@@ -68,6 +69,8 @@ def text(x: float, y: float, content: str, style: str = "") -> str:
 
 def chart(results: list[dict[str, str]]) -> str:
     bold, y, shapes = ' font-weight="bold"', 52, []
+    costs = [cost(results, start, column) for _, bars in GROUPS for _, start, column in bars]
+    unit = round(BAR_MAX / max(1, *costs))
     for title, bars in GROUPS:
         y += ROW + 6
         shapes.append(text(12, y, title, bold))
@@ -76,11 +79,11 @@ def chart(results: list[dict[str, str]]) -> str:
             value = cost(results, start, column)
             shapes += [
                 text(28, y, label),
-                f'<rect x="{LEFT}" y="{y - 13}" width="{value * UNIT:.0f}" height="16" '
+                f'<rect x="{LEFT}" y="{y - 13}" width="{value * unit:.0f}" height="16" '
                 f'fill="{BETTER if value < 1 else WORSE}"/>',
                 text(LEFT + 6, y, f"{value:.2f}", ' fill="white"' + bold),
             ]
-    height, level = y + 18, LEFT + UNIT
+    height, level = y + 18, LEFT + unit
     return "\n".join([
         f'<svg xmlns="http://www.w3.org/2000/svg" width="{WIDTH}" height="{height}" '
         f'viewBox="0 0 {WIDTH} {height}" font-family="sans-serif" font-size="13" fill="#222">',
