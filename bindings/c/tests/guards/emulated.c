@@ -12,6 +12,8 @@ enum { LEAF = 1, GENERAL = 2 };
 enum { CALLS = 400, FEW_CALLS = CALLS / 4 };
 
 static int library_calls;
+/* The writer's pointer to its table. C and C++ each have their own. */
+static logdrive_binding_ **writer_table;
 
 int32_t __real_logdrive_log_and_bind(logdrive_logger *logger, int32_t severity, uint64_t id,
                                      const logdrive_raw *values, void *bindings, uint32_t version);
@@ -19,6 +21,7 @@ int32_t __real_logdrive_log_and_bind(logdrive_logger *logger, int32_t severity, 
 int32_t __wrap_logdrive_log_and_bind(logdrive_logger *logger, int32_t severity, uint64_t id,
                                      const logdrive_raw *values, void *bindings, uint32_t version) {
   ++library_calls;
+  writer_table = bindings;
   return __real_logdrive_log_and_bind(logger, severity, id, values, bindings, version);
 }
 
@@ -38,7 +41,7 @@ enum { BINDINGS = 32 };
 
 /* Makes these writers decline until the library renews the binding. */
 static void bar(int writers) {
-  logdrive_binding_ *const table = *logdrive_table_v4_();
+  logdrive_binding_ *const table = *writer_table;
   for (size_t at = 0; at < BINDINGS; ++at) {
     if ((writers & LEAF) != 0) {
       table[at].leaf_sites = 0;
