@@ -333,6 +333,7 @@ impl Client {
     }
 
     /// Returns the logger for another stream (Kafka topic). Takes a lock, so keep the result.
+    /// A file or the console gets the lines of all streams.
     ///
     /// # Errors
     ///

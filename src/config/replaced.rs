@@ -5,9 +5,10 @@
 //! never remain. An option that was set on its own, outside any URL, applies to whichever URL is in
 //! effect.
 //!
-//! A new URL that gives up TLS inherits no credentials or waivers either. A proxy password stays
-//! with its `proxy.url`. If a credential is set outside the URL, the options that it needs, such as
-//! the user name or `sasl.insecure_cleartext`, are inherited too.
+//! For credentials and waivers, a standby of the replaced URL also counts as a shared host, but a
+//! new URL that gives up TLS inherits none of them. A proxy password stays with its `proxy.url`. If
+//! a credential is set outside the URL, the options that it needs, such as the user name or
+//! `sasl.insecure_cleartext`, are inherited too.
 
 use std::sync::Arc;
 

@@ -81,7 +81,8 @@ an error for a server without TLS.
 It never inherits `http.path` and `http.query`. It inherits credentials, `http.headers`, `standby`,
 `discovery.file`, `tls.insecure_skip_verification` and `sasl.insecure_cleartext` only if the two URLs
 share a host and port. A warning names those that it does not inherit. Options that are set outside
-a URL apply to any URL.
+a URL apply to any URL, and such a credential also keeps the replaced URL's user name and
+`sasl.insecure_cleartext`.
 
 ### Values
 

@@ -29,7 +29,7 @@
 //! * A line of 256 KB:
 //!   * Loki's setting: `max_line_size`, `max_line_size_truncate`.
 //!   * Response: 400.
-//! * 128 attributes, or 64 KB of them, per record. A `stack_trace` field counts.:
+//! * 128 attributes, or 64 KB of them, per record, including a `stack_trace` field:
 //!   * Loki's setting: `max_structured_metadata_entries_count`, `max_structured_metadata_size`.
 //!   * Response: 400.
 //! * One hour behind its stream:

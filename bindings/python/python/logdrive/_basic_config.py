@@ -1,9 +1,10 @@
 """`logdrive.basicConfig`.
 
 It logs to the console, unless the root logger already has other handlers. The console is standard
-error by default. logdrive writes to its descriptor, so lines are not ordered with `print`. If the
-stream is redirected, as under `redirect_stdout`, it gets a `StreamHandler` instead, with the
-returned handler's formatter and filters. That turns off the fast path.
+error by default. logdrive writes to its descriptor, so lines are ordered with `print` only while
+calls write them directly. If the stream is redirected, as under `redirect_stdout`, it gets a
+`StreamHandler` instead, with the returned handler's formatter and filters. That turns off the fast
+path.
 """
 
 from __future__ import annotations

@@ -28,6 +28,8 @@ class Client(_native.Client):
 
     Keyword options, with underscores for dots, override the URL, which overrides `LOGDRIVE_*`
     environment variables. The URL defaults to `LOGDRIVE_URL`; `memory://` captures records for tests.
+    `destination_central=URL` adds a destination, and `destination_central_level="warn"` sets one
+    of its options.
 
     Outages and losses are issued as a `DeliveryWarning`, or passed to `on_warning`, during the next
     log call, flush or close.

@@ -55,7 +55,8 @@ class Handler(_native.RecordHandler, logging.Handler):
     The logger name, `extra=` and exception details become attributes; `location=True` adds file,
     line and function, and `thread_name=True` the thread. A custom formatter or an overridden
     `format` may hide data, so extras and exception details are then omitted. Set `extras` to True
-    or False to decide explicitly.
+    or False to decide explicitly. A formatter appends the traceback to the message, so there is no
+    `exception.stacktrace`. The other exception details remain only with the format `%(message)s`.
 
     With a formatter, a file or stream without a `layout` gets the same bytes as from a
     `logging.FileHandler` with this `encoding` (default: UTF-8), `errors` and `terminator`.

@@ -92,7 +92,7 @@
 //! Only bytes 64..192 and the table change after the commit. States are 0 stored, 1 delivered, 2
 //! unconfirmed, and 16 + reason for dropped. An invalid state reads as stored, preferring a
 //! duplicate to a loss. Drop reasons are 0 rejected, 1 too large, 2 quota, 3 quota with an unknown
-//! outcome, and 4 unreadable.
+//! outcome, 4 unreadable, and 6 discarded.
 //!
 //! A state other than stored applies to the records that the table or send state leaves unresolved.
 //!

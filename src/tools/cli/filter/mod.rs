@@ -61,7 +61,8 @@ pub(crate) struct Filter {
     /// Only print records of clients that ran on this host, or that name it as their own.
     #[arg(long)]
     host: Option<String>,
-    /// Only print records of clients with this "name" option.
+    /// Only print records of clients with this "name" option. Records that a sidecar has collected
+    /// have the sidecar's name.
     #[arg(long)]
     name: Option<String>,
     /// Only print records whose message contains TEXT (not a regular expression).

@@ -25,7 +25,8 @@ const HEADING: &str = "Files (see docs/sidecar.md)";
 // The flags that describe one `[[tail]]` section. clap would show a doc comment as help.
 #[derive(Clone, Debug, clap::Args)]
 pub(crate) struct TailFlags {
-    /// Follow the files that match GLOB; quote it, as in '/var/log/nginx/*.log'. May be repeated
+    /// Follow the files that match GLOB; quote it, as in '/var/log/nginx/*.log'. It may contain
+    /// *, **, ?, [a-z] and {a,b}. May be repeated
     #[arg(long, value_name = "GLOB", help_heading = HEADING)]
     tail: Vec<String>,
     /// Never read files that match GLOB; without a slash it matches the file name. May be repeated
@@ -48,7 +49,7 @@ pub(crate) struct TailFlags {
     #[arg(long, value_name = "FORMAT", requires = "tail", help_heading = HEADING)]
     parse: Option<Parse>,
     /// Use each record's own timestamp: auto, none, or a strftime format [default: auto with
-    /// --parse json, otherwise none]
+    /// --parse json or --timezone, otherwise none]
     #[arg(long, value_name = "FORMAT", requires = "tail", help_heading = HEADING)]
     timestamp: Option<String>,
     /// Time zone of timestamps without a zone: local, utc, a name such as Europe/Paris, or an

@@ -42,7 +42,8 @@
 //!
 //! A file outside the globs is read only if it has a followed file's fingerprint, or is a missed
 //! rotation: newly written, with that file's name plus a number or date (`app.log.2.gz`,
-//! `app-2026-01-01.log`). Rotations from before the first start are skipped.
+//! `app-2026-01-01.log`). Rotations from before the first start are skipped. The sidecar looks for
+//! rotations beside the file or its symlink's target, one directory below, and in `archives`.
 //!
 //! A missed rotation that matches the glob is read in parallel, under its own name. `exclude` also
 //! applies to archives.

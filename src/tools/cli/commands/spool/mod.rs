@@ -35,7 +35,8 @@ use crate::tools::stdio;
 /// records, and those that a dead owner has left in its rings and flight recorder. Read-only unless
 /// --to is given, and safe while applications run.
 ///
-/// Exits with 1 if some data is unreadable, or if a replay leaves dead letters.
+/// Exits with 1 if some data is unreadable, a reboot has erased a backlog, or a replay leaves dead
+/// letters.
 #[derive(clap::Args)]
 #[command(after_help = "Examples:
   logdrive spool --name shop

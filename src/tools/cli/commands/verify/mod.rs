@@ -60,7 +60,8 @@ const WATCH_UNTIL: When = When::Ago(Duration::from_secs(60));
 /// Pass the directories of all receivers, since each holds only part of the data. They may be
 /// running: records in flight get about 5 s to arrive, and then show as missing. Records as old as
 /// those that retention has deleted do not count as missing. Duplicates with different contents
-/// count as corrupt.
+/// count as corrupt. Copies of running receivers' directories show gaps if they were made at
+/// different times.
 ///
 /// For running services, give a period with --since or --until. A run is complete for it if it has
 /// no gap there, and has ended or was heard of afterwards. Running clients report every 15 s, so a

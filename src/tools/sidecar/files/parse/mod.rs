@@ -21,8 +21,8 @@
 //! underscore. Other lines are shipped as text and counted as unparsed.
 //!
 //! Of several level or time fields, the first with the highest precedence counts, and the others
-//! stay attributes. Set `level_field` or `timestamp_field` if that is not your logger's. The order
-//! of precedence is:
+//! stay attributes. Set `level_field` or `timestamp_field` if that is not your logger's. Like
+//! `message_field`, they name a top-level field, and not a path. The order of precedence is:
 //!
 //! * Level: `level`, `log.level`, `levelname`, `level_name`, `severity_text`, `@l` or `@level`;
 //!   `lvl`; `severity`; `loglevel` or `log_level`; `error_severity`.

@@ -9,8 +9,8 @@ import java.util.Arrays;
  * Writes records to one stream (Kafka topic) of a {@link Client}. Thread-safe.
  *
  * <p>Log methods do not throw. They return a {@link Code}, and {@link Client#stats} counts refused
- * records by reason. They block only with {@code ring.full=block} and for the severities of {@code
- * flush_on}, and then also block a virtual thread's carrier.
+ * records by reason. They block only with {@code ring.full=block} or {@code direct_writes}, and for
+ * the severities of {@code flush_on}. They then also block a virtual thread's carrier.
  */
 public final class Logger {
   private static final Logger[] NO_LOGGERS = {};
