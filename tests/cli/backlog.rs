@@ -528,6 +528,51 @@ fn a_missing_segment_is_reported_to_an_output_that_takes_no_ends() {
 }
 
 #[test]
+fn deleting_a_spool_is_no_all_clear_and_drain_reports_the_loss() {
+    let removals = ["rm -r $NAME", "find . -type f -delete", "rm $NAME/@slots/*/*.seg"];
+    for removal in removals {
+        for is_killed in [false, true] {
+            let (service, address) = (Service::new(), reserved_address());
+            let spool = service.env.spool_dir();
+            let url = format!("{}?spool.dir={}", server(address), spool.display());
+            service.run_completely(address);
+            if is_killed {
+                kill_with_empty_rings(&service, &url);
+            } else {
+                service.leave_backlog(&url);
+            }
+            service.says(&format!("cd {} && {removal}", spool.display()), 0);
+
+            let verdict = service.verdict(true);
+            assert!(verdict.starts_with("UNKNOWN"), "{removal}: {verdict}");
+            let shown = service.says("logdrive spool --name $NAME", 1);
+            assert!(shown.contains("  missing  "), "{removal}: {shown}");
+            let shown = service.says("logdrive top --dir \"$LOGDRIVE_RING_DIR\"", 0);
+            assert!(shown.contains("left a spool with missing files"), "{removal}: {shown}");
+
+            let _receiver = service.receiver(address);
+            service.says("logdrive drain --name $NAME", 1);
+            let verdict = service.verdict(false);
+            assert!(verdict.starts_with("3 records were LOST"), "{removal}: {verdict}");
+        }
+    }
+}
+
+/// Kills a process that has all of [`lines`] in its spool.
+fn kill_with_empty_rings(service: &Service, url: &str) {
+    let mut ship = Command::new(BINARY);
+    ship.args(["ship", "--to", url]).stdin(Stdio::piped());
+    ship.env("LOGDRIVE_NAME", &service.name).env("LOGDRIVE_RING_DIR", service.env.ring_dir());
+    let mut ship = ship.spawn().unwrap();
+    let mut input = ship.stdin.take().unwrap();
+    writeln!(input, "{}", lines().join("\n")).unwrap();
+    let figures = "grep -q '\"stored\":3' $LOGDRIVE_RING_DIR/$NAME/@figures/*";
+    wait::until("they are spooled", || service.shell(figures).status.success());
+    ship.kill().unwrap();
+    ship.wait().unwrap();
+}
+
+#[test]
 fn a_damaged_backlog_causes_a_warning_in_the_next_run() {
     let (service, address) = (Service::new(), reserved_address());
     let spool = service.env.spool_dir();

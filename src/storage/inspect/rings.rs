@@ -51,3 +51,16 @@ pub(crate) fn waiting_records(path: &Path, instance: InstanceId) -> Option<u64> 
         slice.clear();
     }
 }
+
+/// Returns the numbers of the records that the slot of `instance` had spooled but not resolved,
+/// according to the arena at `path`. Returns `None` if that is unreadable, or another instance's.
+#[cfg(feature = "cli")]
+pub(crate) fn unresolved_records(path: &Path, instance: InstanceId) -> Option<std::ops::Range<u64>> {
+    let DeadRings { arena, destination, .. } = DeadRings::open(path, instance)?;
+    if arena.destination_infos().get(destination)?.instance != instance {
+        return None;
+    }
+    let progress = arena.progress(destination);
+    let (resolved, _doubtful) = progress.resolved_watermark();
+    Some(resolved..progress.next_record())
+}

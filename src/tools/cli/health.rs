@@ -112,6 +112,8 @@ pub(crate) fn conditions(
 pub(crate) fn exited(slot: &FoundSlot, count: u64, root: Option<&Path>) -> Option<Problem> {
     let left = if count > 0 {
         records(count)
+    } else if slot.has_missing_files() {
+        "missing files".to_owned()
     } else if slot.has_unreported_losses() {
         "loss reports".to_owned()
     } else if slot.unreadable_arena_bytes.is_some() {

@@ -148,6 +148,23 @@ pub(crate) fn for_each_batch<E>(
     Ok(reader.view.problems.is_empty())
 }
 
+/// Returns whether the spool in `dir` is gone or has no segment, although it has not released all
+/// records below `end`.
+#[cfg(feature = "cli")]
+pub(crate) fn lacks_segments(dir: &Path, end: u64) -> bool {
+    let Ok(paths) = segment_paths(dir) else { return matches!(dir.try_exists(), Ok(false)) };
+    if !paths.is_empty() {
+        return false;
+    }
+    // The ledger is stored before a segment is removed, so it is read after the listing.
+    let path = dir.join(ledger::LEDGER_FILE);
+    let file = file::open_private(&path, fs::OpenOptions::new().read(true));
+    match file.and_then(|file| ledger::read(&file)) {
+        Ok(found) => found.is_none_or(|(_, ledger)| ledger.records < end),
+        Err(error) => error.kind() == io::ErrorKind::NotFound,
+    }
+}
+
 /// Lists the segment files in `dir`, oldest first.
 fn segment_paths(dir: &Path) -> Result<Vec<PathBuf>, SourceError> {
     let mut paths = Vec::new();

@@ -124,6 +124,22 @@ impl FoundSlot {
         self.notes.is_erased && self.has_lost_rings() && !has_ledger()
     }
 
+    /// Returns whether a dead owner has left records in its spool whose files are missing. They
+    /// were deleted, or their file system is not mounted.
+    #[cfg(feature = "cli")]
+    pub(crate) fn has_missing_files(&self) -> bool {
+        use crate::storage::inspect::{rings, spool};
+
+        // After a reboot, `has_lost_spool` applies instead.
+        if self.owner != Owner::Dead || self.notes.is_erased {
+            return false;
+        }
+        let arena = self.orphaned_arena();
+        let in_arena = arena.and_then(|arena| rings::unresolved_records(&arena, self.instance));
+        let unresolved = in_arena.unwrap_or_else(|| self.notes.pending.clone());
+        !unresolved.is_empty() && spool::lacks_segments(&self.spool_dir, unresolved.end)
+    }
+
     /// Returns whether the slot has loss reports that its destination has not received.
     pub(crate) fn has_unreported_losses(&self) -> bool {
         loss_files::have_unreported(&self.spool_dir) || loss_files::have_unreported(&self.ring_dir)

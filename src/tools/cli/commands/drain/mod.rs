@@ -6,6 +6,7 @@ mod report;
 
 use std::collections::BTreeSet;
 use std::error::Error;
+use std::fs;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -209,10 +210,15 @@ fn jobs<'a>(
 ) -> Result<Vec<Job<'a>>, Box<dyn Error>> {
     let mut orphans = Vec::new();
     for slot in selected.iter().filter(|slot| slot.owner == Owner::Dead) {
-        match plan::obstacle(slot).filter(|_| !arguments.is_for_directory()) {
-            Some(why) => drop(attempts.insert(slot.instance, Attempt::Failed(why))),
-            None => orphans.push(slot),
+        if let Some(why) = plan::obstacle(slot).filter(|_| !arguments.is_for_directory()) {
+            attempts.insert(slot.instance, Attempt::Failed(why));
+            continue;
         }
+        if slot.has_missing_files() {
+            // A client takes an empty directory for no slot, but adopts rings that have none.
+            let _not_empty = fs::remove_dir(&slot.spool_dir);
+        }
+        orphans.push(slot);
     }
     // The destinations of one client have the same records, possibly redacted differently.
     let is_redirected = |slot: &FoundSlot| {

@@ -35,8 +35,7 @@ use crate::tools::stdio;
 /// records, and those that a dead owner has left in its rings and flight recorder. Read-only unless
 /// --to is given, and safe while applications run.
 ///
-/// Exits with 1 if some data is unreadable, a reboot has erased a backlog, or a replay leaves dead
-/// letters.
+/// Exits with 1 if some data is unreadable or missing, or if a replay leaves dead letters.
 #[derive(clap::Args)]
 #[command(after_help = "Examples:
   logdrive spool --name shop
@@ -122,7 +121,8 @@ pub(crate) fn run(arguments: &Arguments) -> Result<Outcome, Box<dyn Error>> {
     }
     let is_good = seen.iter().all(|(slot, view)| {
         let is_whole = view.as_ref().is_ok_and(|view| view.problems.is_empty());
-        is_whole && slot.unreadable_arena_bytes.is_none() && !slot.has_lost_spool()
+        let is_gone = slot.has_lost_spool() || slot.has_missing_files();
+        is_whole && slot.unreadable_arena_bytes.is_none() && !is_gone
     });
     Ok(if is_good { Outcome::Good } else { Outcome::Bad })
 }
@@ -210,6 +210,10 @@ fn slot_text(out: &mut String, slot: &FoundSlot) -> std::fmt::Result {
     }
     if let Some(lost) = advice::lost_rings(&[slot]).filter(|_| slot.has_lost_rings()) {
         writeln!(out, "  lost     {}", line::plain(lost.as_bytes()))?;
+    }
+    if slot.has_missing_files() {
+        let advice = "mount or restore them, or else `drain` reports their records as lost";
+        writeln!(out, "  missing  files of this spool; {advice}")?;
     }
     if slot.has_unreported_losses() {
         writeln!(out, "  lost     some records; their loss reports wait for the destination")?;

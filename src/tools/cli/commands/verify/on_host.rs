@@ -58,9 +58,10 @@ fn has_logged(slot: &FoundSlot) -> bool {
     // A relay stores no settings, and its instance has no records of its own.
     let is_of_client = slot.notes.settings.is_some();
     let has_spooled = || spool::read(&slot.spool_dir, slot.instance).is_ok_and(|it| it.records > 0);
+    let has_in_rings = || slot.records_in_arena().is_some_and(|it| it > 0);
     slot.has_lost_rings()
         || slot.has_unreported_losses()
-        || is_of_client && (has_spooled() || slot.records_in_arena().is_some_and(|it| it > 0))
+        || is_of_client && (has_spooled() || has_in_rings() || slot.has_missing_files())
 }
 
 fn without_records(slot: &FoundSlot) -> InstanceAccount {
