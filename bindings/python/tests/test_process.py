@@ -50,6 +50,16 @@ sys.late = Late()
     receiver.verified()
 
 
+def test_relative_directories_stay_where_the_client_has_opened(programs, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    (tmp_path / "elsewhere").mkdir()
+    url = "file://./app.log?name=shop&ring.dir=rings&spool.dir=spool&linger=10s"
+    programs.run(OPEN + "os.chdir('elsewhere')\nclient.info('before the end')\nos._exit(0)", url)
+    programs.run(OPEN + "client.info('next run')\nassert client.flush(30)", url)
+    assert list((tmp_path / "elsewhere").iterdir()) == []
+    assert "before the end" in (tmp_path / "app.log").read_text()
+
+
 def test_the_end_is_bounded_where_nobody_listens(programs, down):
     output = programs.run(
         """
