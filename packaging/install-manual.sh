@@ -1,13 +1,15 @@
 #!/bin/sh
 # Usage: install-manual.sh DIRECTORY
 # Installs the users' pages of the manual, which messages cite by their paths, such as
-# docs/configuration.md. They keep those paths, so the links between them work.
+# docs/configuration.md. They keep those paths, so the links between them work, as do those to
+# example files.
 set -eu
 mkdir -p "$1"
 directory=$(cd "$1" && pwd)
 cd "$(dirname "$0")/.."
 # An earlier release may have had other pages.
 rm -f "$directory"/docs/*.md
-for page in README.md CHANGELOG.md docs/*.* bindings/*/README.md; do
-    install -D -m 644 "$page" "$directory/$page"
+examples=$(grep -oh '\.\./examples/[^)#]*' docs/*.md bindings/*/README.md | cut -c 4- | grep -v README)
+for file in README.md CHANGELOG.md CONTRIBUTING.md docs/*.* bindings/*/README.md $examples; do
+    install -D -m 644 "$file" "$directory/$file"
 done

@@ -70,11 +70,19 @@ package_archive() {
     [[ $1 != *-musl ]] || run=run-static
     env "${binutils[@]}" packaging/install-stripped.sh "$built/logdrive" "$root/bin/logdrive"
     env "${binutils[@]}" LIBRARY_DIR="$built" bindings/c/install.sh "$root"
+    install -D -m 755 -t "$root/share/logdrive" packaging/uninstall.sh
     add_manuals "$root/share" "$tools/runtimes/$1/bin/$run" "$root/bin/logdrive"
     add_legal "$root/share/doc/logdrive" "$1" Cargo.toml --features "$command_features"
     add_legal "$root/share/doc/logdrive" "$1" bindings/c/Cargo.toml
-    "${tar[@]}" --file "$packages/$name.tar.gz" --exclude .debug "$name"
-    "${tar[@]}" --file "$packages/$name-debug.tar.gz" "$name"/{bin,lib}/.debug
+    files_in "$name" ! -path '*/.debug/*' | "${tar[@]}" --file "$packages/$name.tar.gz" --files-from -
+    files_in "$name" -path '*/.debug/*' | "${tar[@]}" --file "$packages/$name-debug.tar.gz" --files-from -
+}
+
+# Usage: files_in DIRECTORY FIND_EXPRESSION...
+# Leaves out the directories: tar would reset the owner and mode of those in a user's prefix, and
+# replace symbolic links to them.
+files_in() {
+    (cd "$work" && find "$@" ! -type d | sort)
 }
 
 # cargo-deb takes its files from a target directory, as package.metadata.deb lists them.

@@ -12,7 +12,7 @@ for path in bin/logdrive bin/.debug/logdrive.debug \
     lib/liblogdrive.a lib/liblogdrive.so lib/liblogdrive.so.* lib/.debug/liblogdrive.so.*.debug \
     lib/pkgconfig/logdrive.pc \
     include/logdrive.h include/logdrive.hpp include/logdrive_*.h include/logdrive_*.hpp include/logdrive \
-    share/cmake/logdrive share/doc/logdrive share/logdrive/tsan.supp \
+    share/cmake/logdrive share/doc/logdrive share/logdrive/tsan.supp share/logdrive/uninstall.sh \
     share/man/man1/logdrive.1 share/man/man1/logdrive-*.1 share/bash-completion/completions/logdrive \
     share/fish/vendor_completions.d/logdrive.fish share/zsh/site-functions/_logdrive; do
     if [ -e "$path" ] || [ -L "$path" ]; then

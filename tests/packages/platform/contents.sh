@@ -92,3 +92,16 @@ else
     for page in CHANGELOG.md docs bindings; do diff -r {deb/usr,logdrive}/share/doc/logdrive/$page; done
     check_legal deb/usr/share/doc
 fi
+
+# An archive leaves the directories of a prefix as they are, and its script removes all its files.
+mkdir -p used/{tools,prefix/share}
+chmod 700 used/prefix/share
+ln -s ../tools used/prefix/bin
+for archive in "$packages"/logdrive-*-"$platform"{,-debug}.tar.gz; do
+    tar -xzf "$archive" --strip-components 1 -C used/prefix
+done
+[ -x used/tools/logdrive ] || refuse "the archive replaces a symbolic link"
+[ "$(stat -c %a used/prefix/share)" = 700 ] || refuse "the archive changes a directory's mode"
+[ -f used/prefix/share/doc/logdrive/examples/integrations/prometheus/alarms.yml ] || refuse "the alerts are missing"
+used/prefix/share/logdrive/uninstall.sh used/prefix
+if find used -type f -o -name '*logdrive*' | grep .; then refuse "uninstall.sh leaves those files"; fi
