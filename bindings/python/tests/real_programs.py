@@ -240,7 +240,7 @@ def test_the_recipe_for_scrapy(tmp_path: Path, programs: Programs) -> None:
     command = [sys.executable, "-m", "scrapy", "runspider", programs.write(spider, "spider.py")]
     run(tmp_path, *command, SCRAPY_SETTINGS_MODULE="settings", **with_python_programs())
     text = read(tmp_path / "scrapy.log")
-    assert text.count("[shop] INFO: found order\n") == 1
+    assert len(re.findall(r"^[\d-]{10} [\d:]{8} \[shop\] INFO: found order$", text, re.MULTILINE)) == 1
     assert "Spider closed (finished)" in text and "] DEBUG: " not in text
 
 

@@ -55,7 +55,10 @@ pub(crate) fn waiting_records(path: &Path, instance: InstanceId) -> Option<u64> 
 /// Returns the numbers of the records that the slot of `instance` had spooled but not resolved,
 /// according to the arena at `path`. Returns `None` if that is unreadable, or another instance's.
 #[cfg(feature = "cli")]
-pub(crate) fn unresolved_records(path: &Path, instance: InstanceId) -> Option<std::ops::Range<u64>> {
+pub(crate) fn unresolved_records(
+    path: &Path,
+    instance: InstanceId,
+) -> Option<std::ops::Range<u64>> {
     let DeadRings { arena, destination, .. } = DeadRings::open(path, instance)?;
     if arena.destination_infos().get(destination)?.instance != instance {
         return None;
