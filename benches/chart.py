@@ -23,11 +23,13 @@ GROUPS = [
         ("CPU per line at full rate, with accelerate()", [ACCELERATED], "Full rate"),
         ("CPU per line at full rate, without it", ["Without"], "Full rate"),
         ("CPU per line at 10 lines/s, with accelerate()", [ACCELERATED], "10 lines/s"),
+        ("CPU per line at 10 lines/s, without it", ["Without"], "10 lines/s"),
     ]),
     ("Java to a file, at full rate", [
         ("Time per line, against Logback's AsyncAppender", ["Logback / buffered `AsyncAppender`"],
          "Rate"),
         ("Time per line, against Log4j's async logger", ["Log4j / async logger"], "Rate"),
+        ("The caller's CPU, against the same", ["Log4j / async logger"], "Caller"),
     ]),
     ("C into Kafka with keys, against franz-go", [
         ("Client CPU at full rate, 64 partitions", ["Keyed, 64 partitions"], "Ratio"),
@@ -36,7 +38,7 @@ GROUPS = [
     ]),
     ("spdlog into Kafka, against a file and rsyslog", [
         ("CPU per line at 10,000 lines/s", ["spdlog", "10,000", "rsyslog"], "Ratio"),
-        ("CPU per line at 100 lines/s", ["spdlog", "100", "rsyslog"], "Ratio"),
+        ("CPU per line at 10 lines/s", ["spdlog", "10", "rsyslog"], "Ratio"),
     ]),
 ]
 WIDTH, ROW, LEFT, BAR_MAX = 800, 22, 390, 390
