@@ -88,11 +88,12 @@ fn check_and_start_refuse_the_same_files_and_directories() {
     let topics = String::from_iter((0..64).map(section));
     let login = "sasl.mechanism=plain&sasl.username=u";
     let proxy = format!("proxy.url=http://{address}&proxy.username=u");
+    let absent = &*format!("cannot read {}", dir.canonicalize().unwrap().join("absent").display());
     for (url, rest, expected) in [
-        (format!("{tls}?tls.ca_file=absent"), "", "cannot read absent"),
+        (format!("{tls}?tls.ca_file=absent"), "", absent),
         (format!("{tls}?tls.ca_file=a-file"), "", "a-file"),
-        (format!("{tls}?tls.certificate_file=absent&tls.key_file=absent"), "", "read absent"),
-        (format!("{tls}?{login}&sasl.password_file=absent"), "", "cannot read absent"),
+        (format!("{tls}?tls.certificate_file=absent&tls.key_file=absent"), "", absent),
+        (format!("{tls}?{login}&sasl.password_file=absent"), "", absent),
         (format!("{tls}?{login}&sasl.password_variable=ABSENT"), "", "`ABSENT`"),
         (format!("{tls}?sasl.mechanism=oauthbearer&sasl.token_file=a-file"), "", "invalid secret"),
         (format!("{http}?http.headers=Key:${{file:/absent}}"), "", "cannot read /absent"),
