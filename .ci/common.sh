@@ -153,7 +153,7 @@ nextest() {
 }
 
 # Usage: require_matches NEXTEST_ARGUMENT... -- FILTER...
-# Fails unless every filter selects a test. Options, such as --nocapture, are ignored.
+# Fails unless every filter selects a test. Options are ignored.
 require_matches() {
     local selection=() filter names=
     while [ "$1" != -- ]; do selection+=("$1") && shift; done
