@@ -5,7 +5,7 @@ use std::fs;
 use std::io::Write;
 use std::net::SocketAddr;
 use std::path::Path;
-use std::process::{Command, Output, Stdio};
+use std::process::{Child, Command, Output, Stdio};
 use std::sync::mpsc;
 use std::time::Duration;
 
@@ -75,24 +75,38 @@ impl Service {
         warnings.try_iter().filter(|it| it.kind == WarningKind::Undelivered).last().unwrap()
     }
 
+    /// Starts a process that logs the lines of its standard input.
+    fn ship(&self, url: &str, flags: &[&str]) -> Child {
+        let mut ship = Command::new(BINARY);
+        ship.args(["ship", "--to", url]).args(flags);
+        ship.env("LOGDRIVE_NAME", &self.name).env("LOGDRIVE_RING_DIR", self.env.ring_dir());
+        ship.current_dir(self.env.disk()).stdin(Stdio::piped()).spawn().unwrap()
+    }
+
+    /// Kills `ship` once its `counter` includes all of [`lines`].
+    fn kill_when_counted(&self, mut ship: Child, counter: &str) {
+        let search = format!("grep -q '\"{counter}\":3' $LOGDRIVE_RING_DIR/$NAME/@figures/*");
+        wait::until("all lines are counted", || self.shell(&search).status.success());
+        ship.kill().unwrap();
+        ship.wait().unwrap();
+    }
+
     /// Kills a process that has the first of [`lines`] in its spool and the others in its rings.
     fn kill_with_backlog(&self, url: &str) {
-        let mut ship = Command::new(BINARY);
-        ship.args(["ship", "--to", url, "--set", "linger=10s", "--set", "batch.bytes=4KiB"]);
-        ship.env("LOGDRIVE_NAME", &self.name).env("LOGDRIVE_RING_DIR", self.env.ring_dir());
-        let mut ship = ship.current_dir(self.env.disk()).stdin(Stdio::piped()).spawn().unwrap();
+        let mut ship = self.ship(url, &["--set", "linger=10s", "--set", "batch.bytes=4KiB"]);
         let mut input = ship.stdin.take().unwrap();
         writeln!(input, "{}", lines()[0]).unwrap();
         wait::until("it fills a batch", || self.waiting().contains("waiting  1 records"));
         writeln!(input, "{}", lines()[1..].join("\n")).unwrap();
-        let figures = self.env.ring_dir().join(&self.name).join("@figures");
-        wait::until("the others are accepted", || {
-            let files = fs::read_dir(&figures).into_iter().flatten().flatten();
-            let mut texts = files.flat_map(|file| fs::read(file.path()));
-            texts.any(|text| String::from_utf8_lossy(&text).contains("\"accepted\":3"))
-        });
-        ship.kill().unwrap();
-        ship.wait().unwrap();
+        self.kill_when_counted(ship, "accepted");
+    }
+
+    /// Kills a process that has all of [`lines`] in its spool.
+    fn kill_with_empty_rings(&self, url: &str) {
+        let mut ship = self.ship(url, &[]);
+        let mut input = ship.stdin.take().unwrap();
+        writeln!(input, "{}", lines().join("\n")).unwrap();
+        self.kill_when_counted(ship, "stored");
     }
 
     fn reboot(&self) {
@@ -162,7 +176,8 @@ fn a_killed_service_is_found_read_and_drained_by_its_name() {
     let (service, address) = (Service::new(), reserved_address());
     service.kill_with_backlog(&format!("{}?spool.dir={ODD_DIR}", server(address)));
     let shown = service.waiting();
-    assert!(shown.contains("waiting  1 records") && shown.contains("; 2 records in it"), "{shown}");
+    assert!(shown.contains("waiting  1 records"), "{shown}");
+    assert!(shown.contains("; 2 records in them"), "{shown}");
 
     let records = "logdrive spool --name $NAME --records 2>/dev/null";
     assert_eq!(service.says(&format!("{records} | head -c 5"), 0), "first");
@@ -527,49 +542,59 @@ fn a_missing_segment_is_reported_to_an_output_that_takes_no_ends() {
     assert!(log.contains("3 records from number 0 of"), "{log}{said}");
 }
 
-#[test]
-fn deleting_a_spool_is_no_all_clear_and_drain_reports_the_loss() {
+/// Deletes a backlog in each way that a person or a cleanup job would. After each, `recover` gets
+/// the service and its URL, and must report the loss to the receiver.
+fn after_each_deletion(recover: impl Fn(&Service, &str)) {
     let removals = ["rm -r $NAME", "find . -type f -delete", "rm $NAME/@slots/*/*.seg"];
     for removal in removals {
         for is_killed in [false, true] {
-            let (service, address) = (Service::new(), reserved_address());
+            println!("{removal}, killed: {is_killed}");
+            let service = Service::new();
+            let address = reserved_address();
             let spool = service.env.spool_dir();
             let url = format!("{}?spool.dir={}", server(address), spool.display());
             service.run_completely(address);
             if is_killed {
-                kill_with_empty_rings(&service, &url);
+                service.kill_with_empty_rings(&url);
             } else {
                 service.leave_backlog(&url);
             }
             service.says(&format!("cd {} && {removal}", spool.display()), 0);
 
-            let verdict = service.verdict(true);
-            assert!(verdict.starts_with("UNKNOWN"), "{removal}: {verdict}");
-            let shown = service.says("logdrive spool --name $NAME", 1);
-            assert!(shown.contains("  missing  "), "{removal}: {shown}");
-            let shown = service.says("logdrive top --dir \"$LOGDRIVE_RING_DIR\"", 0);
-            assert!(shown.contains("left a spool with missing files"), "{removal}: {shown}");
-
             let _receiver = service.receiver(address);
-            service.says("logdrive drain --name $NAME", 1);
+            recover(&service, &url);
             let verdict = service.verdict(false);
-            assert!(verdict.starts_with("3 records were LOST"), "{removal}: {verdict}");
+            assert!(verdict.starts_with("3 records were LOST"), "{verdict}");
         }
     }
 }
 
-/// Kills a process that has all of [`lines`] in its spool.
-fn kill_with_empty_rings(service: &Service, url: &str) {
-    let mut ship = Command::new(BINARY);
-    ship.args(["ship", "--to", url]).stdin(Stdio::piped());
-    ship.env("LOGDRIVE_NAME", &service.name).env("LOGDRIVE_RING_DIR", service.env.ring_dir());
-    let mut ship = ship.spawn().unwrap();
-    let mut input = ship.stdin.take().unwrap();
-    writeln!(input, "{}", lines().join("\n")).unwrap();
-    let figures = "grep -q '\"stored\":3' $LOGDRIVE_RING_DIR/$NAME/@figures/*";
-    wait::until("they are spooled", || service.shell(figures).status.success());
-    ship.kill().unwrap();
-    ship.wait().unwrap();
+#[test]
+fn deleting_a_spool_is_no_all_clear_and_drain_reports_the_loss() {
+    after_each_deletion(|service, _url| {
+        let verdict = service.verdict(true);
+        assert!(verdict.starts_with("UNKNOWN"), "{verdict}");
+        let shown = service.says("logdrive spool --name $NAME", 1);
+        assert!(shown.contains("  missing  "), "{shown}");
+        let shown = service.says("logdrive spool --name $NAME --json", 1);
+        assert!(shown.contains(r#""missing_files":true"#), "{shown}");
+        let shown = service.says("logdrive top --dir \"$LOGDRIVE_RING_DIR\"", 0);
+        assert!(shown.contains("left a spool with missing files"), "{shown}");
+        service.says("logdrive drain --name $NAME", 1);
+    });
+}
+
+#[test]
+fn the_run_after_deleting_a_spool_reports_the_loss() {
+    after_each_deletion(|service, url| assert_ne!(service.run(url), []));
+}
+
+#[test]
+fn discarding_after_deleting_a_spool_reports_the_loss() {
+    after_each_deletion(|service, _url| {
+        let said = service.says("logdrive drain --name $NAME --discard", 1);
+        assert!(said.contains("has missing files, whose records are lost too"), "{said}");
+    });
 }
 
 #[test]

@@ -34,7 +34,9 @@ pub(crate) fn drop_records(
 ) -> Result<Dropped, AdoptError> {
     signal_handlers::install_guard();
     let slot_dirs = dirs_of(found);
-    slots::make_slots_of_lost_rings(&slot_dirs.scan());
+    let inventory = slot_dirs.scan();
+    slots::make_slots_of_lost_rings(&inventory);
+    slots::remove_unfinished(&inventory);
     let mut dropped = Dropped::default();
     let mut next = Some(found.instance);
     while let Some(instance) = next {

@@ -7,8 +7,8 @@ use std::time::SystemTime;
 use crate::config::{Destination, writer_settings};
 use crate::primitives::ids::InstanceId;
 use crate::storage::slots::files::{
-    ARENA_FILE, DESTINATION_FILE, SLOT_FILE, holds_slot_files, is_gone, is_ring_directory_only,
-    read_destination, read_names,
+    ARENA_FILE, DESTINATION_FILE, SLOT_FILE, holds_slot_files, is_empty_but_for_the_lock, is_gone,
+    is_ring_directory_only, read_destination, read_names,
 };
 use crate::storage::slots::location::Location;
 use crate::storage::slots::notes::Notes;
@@ -81,6 +81,12 @@ impl Entry {
             }
             Some(_) | None => self.ring_dir(),
         }
+    }
+
+    /// Returns whether the spool directory has neither an owner nor a file with records.
+    pub(super) fn is_empty(&self) -> bool {
+        // Checking the lock first cheaply rules out the slots of running processes.
+        !self.is_locked() && self.owner().is_none() && is_empty_but_for_the_lock(&self.spool_dir())
     }
 
     /// Returns false for the ring directory of a slot whose spool is elsewhere.

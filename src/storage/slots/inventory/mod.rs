@@ -38,7 +38,7 @@ pub(crate) struct Inventory {
     /// The directory of the spools at each location.
     listings: Vec<Rc<Listing>>,
     entries: Vec<Rc<Entry>>,
-    /// The slots whose spool directory was deleted or never created.
+    /// The slots whose spool directory was deleted, emptied or never created.
     lost_rings: Vec<Rc<Entry>>,
 }
 

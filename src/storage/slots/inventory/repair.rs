@@ -14,8 +14,8 @@ use crate::sys::fs::file::remove_if_exists;
 use crate::sys::fs::lock::SlotLock;
 use crate::sys::process;
 
-/// Makes the arenas of dead processes adoptable if their spool directory was deleted or never
-/// created. Returns whether there were any, in which case `inventory` is outdated.
+/// Makes the arenas of dead processes adoptable if their spool directory was deleted, emptied or
+/// never created. Returns whether there were any, in which case `inventory` is outdated.
 ///
 /// The directory of each such arena is turned into a complete slot, which keeps its spool next to
 /// the arena. The original spool location is not used, because its disk may be full.
@@ -50,13 +50,9 @@ pub(crate) fn remove_unfinished(inventory: &Inventory) {
             remove_if(&dir, |_| true);
         }
     }
-    for slot in inventory.slots() {
-        let dir = slot.spool_dir();
-        // Checking the lock first cheaply rules out the slots of running processes.
-        if !slot.is_locked() && slot.owner().is_none() && is_empty_but_for_the_lock(&dir) {
-            // An owner may write to the directory and die before we have the lock.
-            remove_if(&dir, is_empty_but_for_the_lock);
-        }
+    for slot in inventory.slots().filter(|slot| slot.is_empty()) {
+        // An owner may write to the directory and die before we have the lock.
+        remove_if(&slot.spool_dir(), is_empty_but_for_the_lock);
     }
 }
 

@@ -4,7 +4,9 @@ use std::cell::RefCell;
 use std::path::Path;
 use std::rc::Rc;
 
-use crate::storage::slots::files::{SLOTS_DIR, SPOOL_DIR_FILE, client_mark, is_gone, read_names};
+use crate::storage::slots::files::{
+    SLOTS_DIR, SPOOL_DIR_FILE, client_mark, is_empty_but_for_the_lock, is_gone, read_names,
+};
 use crate::storage::slots::inventory::entry::Entry;
 use crate::storage::slots::listing::Listing;
 use crate::storage::slots::location::Location;
@@ -48,7 +50,8 @@ impl Scan {
         if location.ring == location.spool {
             return Vec::new();
         }
-        let spools = self.entries(location);
+        let mut spools = self.entries(location);
+        spools.retain(|slot| !slot.is_empty());
         let rings = self.listing(&location.folder(&location.ring));
         let alone = rings.instances().filter(|ring| spools.iter().all(|it| it.instance != *ring));
         let entries = alone.map(|instance| Entry::new(location, instance));
@@ -70,7 +73,7 @@ impl Scan {
 }
 
 /// Returns whether a slot has lost its spool: the directory of its arena still refers to a spool
-/// directory, but that does not exist.
+/// directory, but that does not exist or is empty, as after a cleanup job that deletes only files.
 ///
 /// Returns false if the spool directory's parent is missing too, because its file system may just
 /// not be mounted.
@@ -79,7 +82,7 @@ pub(super) fn has_lost_its_spool(slot: &Entry) -> bool {
     let recorded = || read_names(&slot.ring_dir().join(SPOOL_DIR_FILE));
     // The owner is checked because another copy of this library in this process may own the rings,
     // and the lock does not exclude that copy.
-    is_gone(&spool_dir)
+    (is_gone(&spool_dir) || is_empty_but_for_the_lock(&spool_dir))
         && recorded().is_ok_and(|(dir, owner)| dir == spool_dir && owner != process::token())
         && spool_dir.parent().is_some_and(Path::is_dir)
 }

@@ -44,6 +44,12 @@ pub(super) fn run(
             }
             continue;
         }
+        if slot.has_missing_files() {
+            let service = slot.service();
+            report::remark(&format!(
+                "logdrive: a spool of {service} has missing files, whose records are lost too"
+            ));
+        }
         match discard::drop_records(slot, &settings) {
             Ok(dropped) => {
                 records += dropped.records;

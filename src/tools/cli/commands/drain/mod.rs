@@ -6,7 +6,6 @@ mod report;
 
 use std::collections::BTreeSet;
 use std::error::Error;
-use std::fs;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -160,7 +159,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<Outcome, Box<dyn Error>> {
         to = Some(Destination::from(&config.settings()?));
     }
     let lost_rings = report::lost_rings(&selected, to.as_ref());
-    let has_lost_spool = selected.iter().any(FoundSlot::has_lost_spool);
+    let has_lost_files = selected.iter().any(|it| it.has_lost_spool() || it.has_missing_files());
     let redirected = arguments.redirected_name(&selected);
     if let Some(name) = &redirected {
         selected.retain(|slot| slot.name == *name);
@@ -197,7 +196,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<Outcome, Box<dyn Error>> {
     {
         stdio::remark(format_args!("{}: {}", counted(slots.dead, "slot"), summary.text()));
     }
-    Ok(if is_drained && !has_lost_spool { summary.outcome() } else { Outcome::Bad })
+    Ok(if is_drained && !has_lost_files { summary.outcome() } else { Outcome::Bad })
 }
 
 /// Plans the clients for the orphans in `selected`, and notes those that none can deliver. With
@@ -213,10 +212,6 @@ fn jobs<'a>(
         if let Some(why) = plan::obstacle(slot).filter(|_| !arguments.is_for_directory()) {
             attempts.insert(slot.instance, Attempt::Failed(why));
             continue;
-        }
-        if slot.has_missing_files() {
-            // A client takes an empty directory for no slot, but adopts rings that have none.
-            let _not_empty = fs::remove_dir(&slot.spool_dir);
         }
         orphans.push(slot);
     }

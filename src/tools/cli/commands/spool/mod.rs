@@ -200,10 +200,10 @@ fn as_text(dir: Option<&Path>, seen: &[Seen]) -> Result<String, std::fmt::Error>
 fn slot_text(out: &mut String, slot: &FoundSlot) -> std::fmt::Result {
     if let Some(bytes) = slot.arena_bytes {
         let content = match slot.records_in_arena() {
-            Some(records) => format!("{} in it, besides those above", counted(records, "record")),
-            None => "records in it are not counted above".to_owned(),
+            Some(records) => format!("{} in them, besides those above", counted(records, "record")),
+            None => "records in them are not counted above".to_owned(),
         };
-        writeln!(out, "  arena    {bytes} bytes; {content}")?;
+        writeln!(out, "  rings    {bytes} bytes; {content}")?;
     }
     if let Some(bytes) = slot.unreadable_arena_bytes {
         writeln!(out, "  rings    {bytes} bytes that this version cannot read")?;
@@ -290,6 +290,7 @@ struct SlotJson<'a> {
     /// The spool root.
     dir: String,
     lost_rings: bool,
+    missing_files: bool,
     unreported_losses: bool,
     #[serde(flatten)]
     spool: Option<SpoolJson<'a>>,
@@ -313,6 +314,7 @@ impl<'a> SlotJson<'a> {
             destination: slot.destination.as_ref().map(Destination::id),
             dir: slot.spool_root().display().to_string(),
             lost_rings: slot.has_lost_rings(),
+            missing_files: slot.has_missing_files(),
             unreported_losses: slot.has_unreported_losses(),
             spool: view.as_ref().ok().map(SpoolJson::new),
             error: view.as_ref().err(),
