@@ -12,7 +12,6 @@ use crate::pipeline::flush::FlushRequest;
 use crate::primitives::clock::Clock;
 use crate::primitives::error::{Code, Error};
 use crate::primitives::ids::Moment;
-use crate::stats::Snapshot;
 use crate::sys::signal::signals;
 use crate::sys::sync::mutex::Mutex;
 use crate::sys::thread;
@@ -38,7 +37,8 @@ const TIMER_RESOLUTION: Duration = Duration::from_millis(10);
 #[non_exhaustive]
 pub struct FlushReport {
     /// Accepted records that were rejected by the destination, evicted or corrupted. A record
-    /// counts once for each destination that has dropped it.
+    /// counts once for each destination that has dropped it. The unknown content of a truncated
+    /// ring file counts as one record.
     pub dropped: u64,
     /// Records that log calls refused.
     pub refused: u64,
@@ -49,11 +49,6 @@ impl FlushReport {
     pub fn is_complete(&self) -> bool {
         self.dropped == 0 && self.refused == 0
     }
-}
-
-/// Returns the number of accepted records that a destination has dropped or lost to corruption.
-pub(super) fn dropped(stats: &Snapshot) -> u64 {
-    stats.dropped_total() + stats.sender.damaged
 }
 
 /// The losses that a client's flushes have already reported in this process, and the asynchronous

@@ -491,7 +491,7 @@ impl Client {
         let mut refused = self.fork_chain().refused_without_pipeline();
         for telemetry in self.fork_chain().processes().flat_map(ProcessState::all_telemetry) {
             let stats = telemetry.read();
-            dropped += flush::dropped(&stats);
+            dropped += telemetry.dropped(&stats);
             refused += stats.refused_total();
         }
         if let Some(process) = self.fork_chain().processes().next() {
@@ -668,7 +668,7 @@ impl Client {
     #[doc(hidden)]
     pub fn check_drops(&self) -> Result<(), Error> {
         let destinations = self.fork_chain().processes().flat_map(ProcessState::all_telemetry);
-        match destinations.map(|telemetry| flush::dropped(&telemetry.read())).sum() {
+        match destinations.map(|telemetry| telemetry.dropped(&telemetry.read())).sum() {
             0 => Ok(()),
             count => Err(Error::new(Code::Io, format!("dropped {}", records(count)))),
         }

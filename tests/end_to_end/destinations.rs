@@ -166,6 +166,29 @@ fn a_removed_or_truncated_arena_is_replaced_for_all() {
 }
 
 #[test]
+fn a_checked_flush_reports_each_truncation_of_the_arena_but_no_removal() {
+    let env = TestEnv::new();
+    let client = Client::open(&url(&env, "warnings=false")).unwrap();
+    let arena = env.slots(&env.ring_dir()).remove(0).join("arena");
+    let assert_recovers = || {
+        wait::until("it is replaced", || arena.metadata().is_ok_and(|it| it.len() > 0));
+        client.flush(TIMEOUT).unwrap();
+        client.info("kept");
+        assert!(client.flush_checked(TIMEOUT).unwrap().is_complete());
+    };
+    fs::remove_file(&arena).unwrap();
+    assert_recovers();
+    for _ in 0..2 {
+        fs::write(&arena, "").unwrap();
+        client.info("may be lost");
+        assert_eq!(client.flush_checked(TIMEOUT).unwrap().dropped, 1);
+        assert!(client.stats().arena_is_lost);
+        assert_recovers();
+    }
+    client.close(TIMEOUT).unwrap();
+}
+
+#[test]
 fn destination_level_is_independent_of_the_client_level() {
     let env = TestEnv::new();
     let options = format!("level=warn,db=debug&destination.all={}?level=info", file(&env, "all"));
