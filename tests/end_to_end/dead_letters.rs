@@ -64,6 +64,41 @@ fn replay_does_not_repeat_acknowledged_records_after_a_rejection() {
 }
 
 #[test]
+fn a_replay_by_name_leaves_the_dead_letters_of_other_names() {
+    let env = TestEnv::new();
+    let root = env.ring_dir();
+    create_dead_letters(&env, &["--set", "name=shop"]);
+    create_dead_letters(&env, &["--set", "name=shop-audit"]);
+    let listed = tool(&root, &["--name", "shop"]).output().unwrap();
+    let listed = String::from_utf8(listed.stdout).unwrap();
+    assert!(listed.contains("shop/") && !listed.contains("shop-audit/"), "{listed}");
+
+    let receiver = ScriptedReceiver::start(&[], 0);
+    let url = env.url(&[receiver.address], "");
+    let output = tool(&root, &["--name", "shop", "--to", &url]).output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+    let said = String::from_utf8(output.stderr).unwrap();
+    assert!(said.contains("leaves out the dead letters of shop-audit\n"), "{said}");
+    assert_eq!(stored(&receiver), ["one", "two", "three"]);
+    let listed = list(&root);
+    assert!(!listed.contains("shop/") && listed.contains("shop-audit/"), "{listed}");
+}
+
+#[test]
+fn a_directory_below_the_root_is_not_said_to_have_no_dead_letters() {
+    let env = TestEnv::new();
+    let root = env.ring_dir();
+    create_dead_letters(&env, &[]);
+    let instance = root.join("ship/dead-letters").read_dir().unwrap().next().unwrap();
+    for dir in instance.unwrap().path().ancestors().take(3) {
+        let output = tool(dir, &[]).output().unwrap();
+        assert_eq!(output.status.code(), Some(2), "{output:?}");
+        let said = String::from_utf8(output.stderr).unwrap();
+        assert!(said.contains(&format!("; use {}\n", root.display())), "{said}");
+    }
+}
+
+#[test]
 fn a_failed_replay_can_be_repeated_with_another_destination_and_topic() {
     let env = TestEnv::new();
     let root = env.spool_dir();

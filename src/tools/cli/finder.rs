@@ -177,12 +177,14 @@ pub(crate) fn slots_in(dir: &Path) -> Result<Vec<FoundSlot>, Box<dyn Error>> {
     let slots_found = slots::find(dir).map_err(|error| format!("{}: {error}", dir.display()))?;
     let dir = std::path::absolute(dir)?;
     match slots::root_above(&dir).filter(|_root| slots_found.is_empty()) {
-        Some(meant) => {
-            let (dir, meant) = (dir.display(), meant.display());
-            Err(format!("{dir} is inside a spool directory; use {meant}").into())
-        }
+        Some(root) => Err(inside_root(&dir, root).into()),
         None => Ok(slots_found),
     }
+}
+
+/// Returns the error message for a `dir` that was passed in place of the spool `root` above it.
+pub(crate) fn inside_root(dir: &Path, root: &Path) -> String {
+    format!("{} is inside a spool directory; use {}", dir.display(), root.display())
 }
 
 /// Returns whether `name` is that of the slot, or of the client whose destination it belongs to.

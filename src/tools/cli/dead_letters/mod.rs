@@ -15,7 +15,7 @@ mod batches;
 mod files;
 pub(crate) mod replay;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::error::Error;
 use std::fmt::Write as _;
 use std::fs;
@@ -26,9 +26,10 @@ use serde::Serialize;
 use crate::batch::RecordView;
 use crate::pipeline::{DEAD_LETTERS_DIR, REJECTED_HEADER};
 use crate::primitives::ids::InstanceId;
+use crate::record::line;
 use crate::storage::slots;
 use crate::storage::slots::{FoundSlot, Owner};
-use crate::tools::cli::{Outcome, json};
+use crate::tools::cli::{Outcome, finder, json};
 use crate::tools::inspect::catalogue::Catalogue;
 use crate::tools::inspect::records;
 use crate::tools::stdio;
@@ -51,17 +52,50 @@ fn find(dir: &Path) -> Result<Vec<Letters>, Box<dyn Error>> {
     let slots = slots::find(dir).map_err(|error| format!("{}: {error}", dir.display()))?;
     let mut found = Vec::new();
     for name in fs::read_dir(dir)?.flatten() {
-        let Ok(instances) = fs::read_dir(name.path().join(DEAD_LETTERS_DIR)) else { continue };
-        for entry in instances.flatten() {
-            let instance = entry.file_name().to_str().and_then(InstanceId::parse);
-            let Some(instance) = instance else { continue };
+        for (instance, dir) in instance_dirs(&name.path()) {
             let owner = owner(&slots, instance);
             let name = name.file_name().to_string_lossy().into_owned();
-            found.push(Letters { name, instance, dir: entry.path(), owner });
+            found.push(Letters { name, instance, dir, owner });
         }
     }
     found.sort_by(|a, b| (&a.name, a.instance.0).cmp(&(&b.name, b.instance.0)));
     Ok(found)
+}
+
+/// Lists the dead letter directories in the directory of one name.
+fn instance_dirs(name_dir: &Path) -> impl Iterator<Item = (InstanceId, PathBuf)> {
+    let entries = fs::read_dir(name_dir.join(DEAD_LETTERS_DIR)).into_iter().flatten().flatten();
+    entries.filter_map(|entry| {
+        let instance = InstanceId::parse(entry.file_name().to_str()?)?;
+        Some((instance, entry.path()))
+    })
+}
+
+/// Like [`find`], but for a directory that the user has chosen, and only for `name` if there is
+/// one. It remarks on the names that it leaves out.
+fn select(dir: &Path, name: Option<&str>) -> Result<Vec<Letters>, Box<dyn Error>> {
+    let mut found = find(dir)?;
+    if found.is_empty() {
+        check_is_root(dir)?;
+    }
+    let others = found.extract_if(.., |letters| name.is_some_and(|name| letters.name != name));
+    let others = BTreeSet::from_iter(others.map(|letters| line::plain(letters.name.as_bytes())));
+    if !others.is_empty() {
+        let others = Vec::from_iter(others).join(", ");
+        stdio::remark(format_args!("--name leaves out the dead letters of {others}"));
+    }
+    Ok(found)
+}
+
+/// Fails if `dir` has dead letters that [`find`] overlooks, because it is below the spool root.
+fn check_is_root(dir: &Path) -> Result<(), Box<dyn Error>> {
+    let dir = fs::canonicalize(dir)?;
+    let has_letters =
+        |name_dir: &&Path| instance_dirs(name_dir).any(|(_, it)| it.starts_with(&dir));
+    match dir.ancestors().find(has_letters).and_then(Path::parent) {
+        Some(root) => Err(finder::inside_root(&dir, root).into()),
+        None => Ok(()),
+    }
 }
 
 /// Returns whether the process that holds the slot of `instance` is alive, and so may still add
@@ -84,8 +118,12 @@ pub(crate) fn count(dir: &Path) -> Result<u64, Box<dyn Error>> {
 }
 
 /// Prints the counts by topic and reason.
-pub(crate) fn list(dir: &Path, as_json: bool) -> Result<Outcome, Box<dyn Error>> {
-    let found = find(dir)?;
+pub(crate) fn list(
+    dir: &Path,
+    name: Option<&str>,
+    as_json: bool,
+) -> Result<Outcome, Box<dyn Error>> {
+    let found = select(dir, name)?;
     let mut out = String::new();
     let mut is_good = true;
     let mut objects = Vec::new();

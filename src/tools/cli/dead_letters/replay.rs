@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use std::{fs, thread};
 
-use super::{batches, files, find};
+use super::{batches, files, select};
 use crate::batch::Compressor;
 use crate::config::Settings;
 use crate::pipeline::relay::{Discarded, Incoming, IngestError, RejectionMode, Relay};
@@ -33,6 +33,8 @@ const POLL: Duration = Duration::from_millis(20);
 
 pub(crate) struct Options<'a> {
     pub target: Target,
+    /// Selects the dead letters of one name.
+    pub name: Option<&'a str>,
     /// Replaces the original topics.
     pub topic: Option<&'a str>,
     /// The longest time without progress.
@@ -49,7 +51,8 @@ pub(crate) fn run(root: &Path, options: &Options<'_>) -> Result<Outcome, Box<dyn
     // This thread writes the spool, and a file size limit must not kill it.
     let _held = signals::block_file_size_signal();
     let _lock = files::lock(root)?;
-    let (settings, found) = (Arc::new(settings(root, &options.target)?), find(root)?);
+    let settings = Arc::new(settings(root, &options.target)?);
+    let found = select(root, options.name)?;
     let level = settings.batch.codec_level.map(u32::cast_signed);
     let mut compressor = Compressor::new(settings.batch.codec, level)?;
     let mut replay = Replay::start(settings.clone(), options.deadline)?;

@@ -45,8 +45,9 @@ pub(crate) struct Arguments {
     /// Search only this spool directory (the value of --spool or spool.dir). For dead letters, the
     /// default is $LOGDRIVE_SPOOL_DIR, else $LOGDRIVE_RING_DIR, else shared memory.
     dir: Option<PathBuf>,
-    /// Show only the service with this name option, with all its destinations.
-    #[arg(long, conflicts_with = "dead_letters")]
+    /// Show only the service with this name option, with all its destinations. With DIR and
+    /// --dead-letters, list or replay only those that are listed under this name.
+    #[arg(long)]
     name: Option<String>,
     /// Print the waiting records as "cat" does, without removing them.
     #[arg(long, conflicts_with = "dead_letters")]
@@ -135,10 +136,17 @@ fn announce(arguments: &Arguments, dir: &Path) {
 }
 
 fn run_dead_letters(arguments: &Arguments, dir: &Path) -> Result<Outcome, Box<dyn Error>> {
+    let name = arguments.name.as_deref();
+    if name.is_some() && arguments.dir.is_none() {
+        // The default directory need not be that service's.
+        let fix = "`logdrive spool --name NAME` shows it";
+        return Err(format!("--dead-letters with --name needs the spool directory; {fix}").into());
+    }
     announce(arguments, dir);
-    let Some(to) = &arguments.to else { return dead_letters::list(dir, arguments.json) };
+    let Some(to) = &arguments.to else { return dead_letters::list(dir, name, arguments.json) };
     let options = replay::Options {
         target: Target::new(to.clone(), arguments.set.clone()),
+        name,
         topic: arguments.topic.as_deref(),
         deadline: arguments.deadline,
         as_json: arguments.json,
