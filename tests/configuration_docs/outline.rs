@@ -53,7 +53,8 @@ A file is read only on request: by `Config::load_file` in Rust, `logdrive_config
 
 `destination.NAME` and `destination.NAME.OPTION` add destinations; see docs/local-outputs.md.
 
-Values are validated when they are set, and conflicts between options when the client opens.
+Most values are validated when they are set. Layouts, patterns, time zones and conflicts between
+options are checked when the client opens.
 Variables that Kubernetes creates for a Service named `logdrive*` are ignored.
 
 An empty variable counts as unset, except that an empty `LOGDRIVE_DESTINATION_NAME` removes that

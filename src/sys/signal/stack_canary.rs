@@ -3,7 +3,7 @@
 //! A call that uses its thread's state sets a [`Mark`], which points to a [`StackCanary`] on its
 //! stack. A later call that finds the mark takes the earlier one for *abandoned* only on evidence:
 //! the canary is gone, or the stack no longer reaches down to it. Without evidence, it must give
-//! way.
+//! way, because a call that was only interrupted would resume and corrupt the ring.
 
 use std::cell::{Cell, UnsafeCell};
 use std::mem::MaybeUninit;
