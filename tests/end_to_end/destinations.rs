@@ -176,6 +176,8 @@ fn a_checked_flush_reports_each_truncation_of_the_arena_but_no_removal() {
         client.info("kept");
         assert!(client.flush_checked(TIMEOUT).unwrap().is_complete());
     };
+    client.info("starts the threads");
+    client.flush(TIMEOUT).unwrap();
     fs::remove_file(&arena).unwrap();
     assert_recovers();
     for _ in 0..2 {
