@@ -25,7 +25,7 @@
 //! * Commands: [`LoadBalancer::set_endpoints`], [`LoadBalancer::assign`] and
 //!   [`LoadBalancer::shutdown`].
 //! * After an event or command, call `poll_action` until it returns `None`, then `poll_timeout`.
-//! * Getters for statistics: [`LoadBalancer::lanes`] and [`LoadBalancer::candidates`].
+//! * Getters for statistics: [`LoadBalancer::lanes`] and [`LoadBalancer::servers`].
 //!
 //! The driver must eventually answer each [`Action`]:
 //!
