@@ -82,6 +82,11 @@ fn a_replay_by_name_leaves_the_dead_letters_of_other_names() {
     assert_eq!(stored(&receiver), ["one", "two", "three"]);
     let listed = list(&root);
     assert!(!listed.contains("shop/") && listed.contains("shop-audit/"), "{listed}");
+
+    let unmatched = tool(&root, &["--name", "shop", "--to", &url]).output().unwrap();
+    assert_eq!(unmatched.status.code(), Some(2), "{unmatched:?}");
+    let said = String::from_utf8(unmatched.stderr).unwrap();
+    assert!(said.contains("there are some of shop-audit\n"), "{said}");
 }
 
 #[test]

@@ -72,7 +72,7 @@ fn instance_dirs(name_dir: &Path) -> impl Iterator<Item = (InstanceId, PathBuf)>
 }
 
 /// Like [`find`], but for a directory that the user has chosen, and only for `name` if there is
-/// one. It remarks on the names that it leaves out.
+/// one. It remarks on the names that it leaves out, and fails if those are all.
 fn select(dir: &Path, name: Option<&str>) -> Result<Vec<Letters>, Box<dyn Error>> {
     let mut found = find(dir)?;
     if found.is_empty() {
@@ -82,6 +82,11 @@ fn select(dir: &Path, name: Option<&str>) -> Result<Vec<Letters>, Box<dyn Error>
     let others = BTreeSet::from_iter(others.map(|letters| line::plain(letters.name.as_bytes())));
     if !others.is_empty() {
         let others = Vec::from_iter(others).join(", ");
+        if found.is_empty() {
+            return Err(
+                format!("no dead letter has this --name; there are some of {others}").into()
+            );
+        }
         stdio::remark(format_args!("--name leaves out the dead letters of {others}"));
     }
     Ok(found)
