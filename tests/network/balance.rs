@@ -22,8 +22,9 @@ const PERIOD: Duration = Duration::from_millis(2 * 1_150 + 1_000);
 const REBINDING: &str = "rebind.interval=2s&lanes=12";
 /// Options for one long-lived connection that never rebinds.
 const NO_REBINDING: &str = "rebind.interval=0&rebind.bytes=0&lanes=1";
-/// How long shares are measured.
-const SPAN: Duration = Duration::from_secs(4);
+/// How long shares are measured. Behind HAProxy they vary from one rebind to the next, so this
+/// covers six.
+const SPAN: Duration = Duration::from_secs(12);
 const RATIO_MAX: f64 = 1.2;
 const BALANCER_PORT: u16 = 9000;
 
