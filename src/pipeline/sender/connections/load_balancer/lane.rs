@@ -270,6 +270,7 @@ impl Lane {
         self.heartbeat_at = None;
         self.throttled_until = now;
         self.latency = Latency::default();
+        self.recent = RecentLoad::new(now);
         self.proven_rate = 0.0;
         self.acknowledged_at = None;
         self.is_refusing = false;

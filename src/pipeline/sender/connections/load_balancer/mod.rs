@@ -1407,24 +1407,24 @@ impl LoadBalancer {
 
     /// Keeps a newly connected lane from attracting a burst of batches.
     ///
-    /// `assign` breaks ties in favour of the fewest recently assigned bytes, and a new lane starts
-    /// with none. So its count is raised to the lowest count of the other ready lanes. The count of
-    /// its server is raised in the same way.
+    /// `assign` breaks ties in favour of the fewest recently assigned bytes, and a connection
+    /// starts with none. So it gets the highest count among its server's ready lanes: the lowest
+    /// may be that of a slow one. The server's count is raised to the lowest of the other servers.
     fn level_recent_load(&mut self, index: usize) {
         let now = self.now;
         let others = || {
             let lanes = self.lanes.iter().enumerate();
             lanes.filter(|(other, lane)| *other != index && lane.phase == Phase::Ready)
         };
-        let least = |values: &mut dyn Iterator<Item = f64>| values.reduce(f64::min).unwrap_or(0.0);
-        let lane_floor = least(&mut others().map(|(_, lane)| lane.recent.bytes(now)));
         let own = self.lanes[index].target;
-        let server_floor = least(
-            &mut others()
-                .filter(|(_, lane)| lane.target != own)
-                .filter_map(|(_, lane)| self.servers.get(&lane.target?))
-                .map(|server| server.recent.bytes(now)),
-        );
+        let siblings = others().filter(|(_, lane)| lane.target == own);
+        let lane_floor = siblings.map(|(_, lane)| lane.recent.bytes(now)).fold(0.0, f64::max);
+        let server_floor = others()
+            .filter(|(_, lane)| lane.target != own)
+            .filter_map(|(_, lane)| self.servers.get(&lane.target?))
+            .map(|server| server.recent.bytes(now))
+            .reduce(f64::min)
+            .unwrap_or(0.0);
         self.lanes[index].recent.raise(now, lane_floor);
         if let Some(server) = self.server_of(index) {
             server.recent.raise(now, server_floor);

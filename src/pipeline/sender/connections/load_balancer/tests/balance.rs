@@ -1,5 +1,7 @@
 //! Equal receivers get equal shares of the load, and slower ones get less.
 
+use std::time::Duration;
+
 use super::simulation::*;
 use crate::pipeline::sender::connections::load_balancer::Options;
 
@@ -73,4 +75,31 @@ fn a_slow_receiver_leaves_the_load_to_the_others_and_comes_back() {
         assert!(ratio(&shares) <= 1.2, "seed {seed}: {shares:?}");
         network.settle();
     }
+}
+
+/// Behind a load balancer, each connection can lead to another receiver.
+#[test]
+fn new_connections_get_equal_shares_however_slow_the_previous_ones_were() {
+    for seed in SEEDS {
+        let mut network = Network::new(seed, 1);
+        let rebind_interval = Some(seconds(4));
+        let options = Options { lanes: 12, rebind_interval, ..Options::default() };
+        network.add_host(options, milliseconds(10));
+        network.run(milliseconds(30));
+        network.receivers[0].latency = milliseconds(100);
+        network.run(milliseconds(80));
+        network.receivers[0].latency = milliseconds(2);
+        let before_rebind = lane_shares_over(&mut network, seconds(3));
+        assert!(ratio(&before_rebind) > 2.0, "seed {seed}: {before_rebind:?}");
+        network.run(seconds(2));
+        let after_rebind = lane_shares_over(&mut network, milliseconds(1_500));
+        assert!(ratio(&after_rebind) <= 1.3, "seed {seed}: {after_rebind:?}");
+    }
+}
+
+fn lane_shares_over(network: &mut Network, duration: Duration) -> Vec<u64> {
+    let before = Vec::from_iter(network.hosts[0].balancer.lanes());
+    network.run(duration);
+    let lanes = network.hosts[0].balancer.lanes().zip(before);
+    lanes.map(|(after, before)| after.acknowledged.bytes - before.acknowledged.bytes).collect()
 }
