@@ -74,3 +74,21 @@ fn a_drain_fails_if_an_unreadable_file_was_rotated_or_deleted() {
     let error = failed_drain(|path| fs::remove_file(path).unwrap());
     assert!(error.contains("at least 8 bytes were lost"), "{error}");
 }
+
+#[test]
+fn a_drain_fails_if_a_file_was_deleted_while_the_sidecar_was_stopped() {
+    let mut host = Host::new();
+    let path = host.log("a.log");
+    fs::write(&path, "read\n").unwrap();
+    host.start(&["--tail", &host.pattern(), "--start=beginning"]);
+    host.record("read");
+    host.stop();
+    fs::File::options().append(true).open(&path).unwrap().write_all(b"unread\n").unwrap();
+    fs::remove_file(&path).unwrap();
+
+    fs::write(host.log("b.log"), "restarted\n").unwrap();
+    host.start(&["--tail", &host.pattern(), "--start=beginning", "--drain-on-exit"]);
+    host.record("restarted");
+    host.signal("-TERM");
+    assert_eq!(host.sidecar.take().unwrap().wait().unwrap().code(), Some(1));
+}

@@ -21,8 +21,8 @@
 //!
 //! Where there is no next run, as in a pod, pass `--drain-on-exit`. The sidecar then reads every
 //! file to its end, including an unterminated last line, for up to another `close.deadline`, and
-//! exits with 1 if that is not enough, a matched file cannot be read, or unread bytes were lost
-//! during this run.
+//! exits with 1 if that is not enough, a matched file cannot be read, or this run has reported a
+//! file as lost.
 
 mod arguments;
 mod events;

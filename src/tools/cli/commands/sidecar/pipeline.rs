@@ -230,9 +230,11 @@ impl Pipeline {
                  the destination or raise close.deadline"
             ));
         }
-        let lost = self.files.metrics().lost_bytes;
-        let loss =
-            (lost > 0).then(|| format!("at least {lost} bytes were lost before they were read"));
+        let metrics = self.files.metrics();
+        let loss = (metrics.lost_files > 0).then(|| match metrics.lost_bytes {
+            0 => "a file was deleted or damaged, and may have had unread lines".to_owned(),
+            bytes => format!("at least {bytes} bytes were lost before they were read"),
+        });
         let problem = self.files.problem().or(loss).filter(|_| drains);
         if let Some(problem) = &problem {
             service::error(&format!("cannot drain the files: {problem}"));
