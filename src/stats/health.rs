@@ -263,6 +263,8 @@ fn join(errors: impl Iterator<Item = String>) -> Option<String> {
     errors.take(OBSTACLES_MAX).reduce(|all, next| format!("{all}, {next}"))
 }
 
+pub(super) const ADOPTED_DROPPED: &str = "adopted_dropped";
+
 /// The records that were lost for one reason since the client started.
 pub(super) struct LossTotal {
     /// `Dropped` or `Refused`.
@@ -274,7 +276,7 @@ pub(super) struct LossTotal {
 pub(super) fn losses(stats: &Snapshot) -> impl Iterator<Item = LossTotal> {
     let others = [
         ("damaged", stats.sender.damaged),
-        ("adopted_dropped", stats.sender.adopted_dropped),
+        (ADOPTED_DROPPED, stats.sender.adopted_dropped),
         ("lost_at_close", stats.lost_at_close),
     ];
     let dropped = others.into_iter().chain(stats.sender.dropped.iter().copied());
@@ -322,7 +324,7 @@ fn advice(reason: &str) -> &'static str {
             "the destination rejected them; see `logdrive spool --dead-letters`"
         }
         "damaged" | "unreadable" => "ring or spool files are damaged; check ring.dir and the disk",
-        "adopted_dropped" => "records of an earlier process were rejected or evicted",
+        ADOPTED_DROPPED => "records of an earlier run were rejected, evicted or damaged",
         "lost_at_close" => "they were only in memory; check ring.dir and spool.dir",
         "ring_full" => "the ring buffers are full; raise ring.bytes_max or set ring.full=block",
         "record_too_large" => "raise record.bytes_max or set record.truncate=true",

@@ -78,6 +78,8 @@ pub struct BatchCounters {
     pub adopted_unreported: Counter,
     /// Records of orphans that were evicted while the client opened.
     pub(crate) evicted_at_open: Counter,
+    /// Records of orphans whose files were corrupt or missing.
+    pub(crate) adopted_damaged: Counter,
     /// Attempts to recover an orphan that failed and are repeated later.
     pub recovery_failures: Counter,
     /// Orphaned spools that the last scan skipped because they were written for another
@@ -184,7 +186,7 @@ pub struct SenderStats {
     pub oldest_ms: u64,
     /// Records recovered from dead processes and delivered.
     pub adopted_delivered: u64,
-    /// Records recovered from dead processes and dropped.
+    /// Records of dead processes that were dropped, or whose files were corrupt or missing.
     pub adopted_dropped: u64,
     /// Whether the scan for orphaned spools has finished, so that the statistics include them.
     pub adoption_done: bool,
@@ -375,6 +377,7 @@ impl Counters {
             problems,
             notices,
             adopted_unreported,
+            adopted_damaged: self.batch.adopted_damaged.value(),
             recovery_failures,
             unrecorded: 0,
         }
@@ -403,6 +406,8 @@ pub(crate) struct Health {
     /// Log calls that were refused in dead processes whose spools this client adopted, and that
     /// those processes had not yet reported.
     pub adopted_unreported: u64,
+    /// The part of `adopted_dropped` that was damaged. It has a warning of its own.
+    pub adopted_damaged: u64,
     /// Failed attempts to recover an orphan.
     pub recovery_failures: u64,
     /// Log calls that the flight recorder skipped, because the record was too large or the thread

@@ -82,7 +82,10 @@ impl Monitor {
                 warn(WarningKind::CrashSafety, 0, hazard.message.to_owned());
             }
         }
-        for loss in health::losses(stats) {
+        for mut loss in health::losses(stats) {
+            if loss.reason == health::ADOPTED_DROPPED {
+                loss.total = loss.total.saturating_sub(health.adopted_damaged);
+            }
             let count = self.take_unreported(loss.reason, loss.total, now, check);
             if count > 0 {
                 warn(loss.kind, count, loss.describe(count, &stats.sender));

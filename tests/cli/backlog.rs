@@ -614,6 +614,33 @@ fn a_damaged_backlog_causes_a_warning_in_the_next_run() {
 }
 
 #[test]
+fn the_metrics_count_a_backlog_that_is_corrupt_deleted_or_erased() {
+    for cause in ["corrupt", "deleted", "erased"] {
+        let service = Service::new();
+        let address = reserved_address();
+        let spool = service.env.spool_dir();
+        let mut url = format!("{}?codec=none", server(address));
+        if cause != "erased" {
+            url = format!("{url}&spool.dir={}", spool.display());
+        }
+        service.leave_backlog(&url);
+        let segment = format!("{}/$NAME/@slots/*/*.seg", spool.display());
+        match cause {
+            "corrupt" => {
+                _ = service.says(&format!("sed -Ei 's/first|second|third/\\U&/g' {segment}"), 0)
+            }
+            "deleted" => _ = service.says(&format!("rm {segment}"), 0),
+            _ => service.reboot(),
+        }
+        let _receiver = service.receiver(address);
+        let (client, _warnings) = service.open(&url);
+        let metrics = || service.says("logdrive metrics --dir \"$LOGDRIVE_RING_DIR\"", 0);
+        wait::until(cause, || metrics().contains("reason=\"earlier_run\"} 3\n"));
+        client.close(TIMEOUT).unwrap();
+    }
+}
+
+#[test]
 fn finding_nothing_says_where_and_is_no_proof() {
     let service = Service::new();
     for command in ["spool", "spool --records", "drain"] {

@@ -8,6 +8,10 @@ groups:
         expr: increase(logdrive_records_dropped_total[5m]) > 0
         annotations:
           summary: "{{ $labels.name }} on {{ $labels.instance }} lost records: {{ $labels.reason }}"
+      - alert: LogRecordsDamaged
+        expr: increase(logdrive_records_damaged_total[5m]) > 0
+        annotations:
+          summary: "{{ $labels.instance }} lost records to corruption; check its disk"
       - alert: LogRecordsRefused
         expr: increase(logdrive_records_refused_total[5m]) > 0
         for: 5m

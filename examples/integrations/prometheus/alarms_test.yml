@@ -8,6 +8,8 @@ tests:
         values: "1x5 0x10 1x20"
       - series: 'logdrive_records_dropped_total{instance="web1", name="shop", reason="quota"}'
         values: "0x10 7x25"
+      - series: 'logdrive_records_damaged_total{instance="web1", name="shop"}'
+        values: "0x10 2x25"
       - series: 'logdrive_receiver_up{instance="web2", name="shop", address="r1:9092"}'
         values: "1x35"
       - series: 'logdrive_spool_in_memory{instance="web2", name="shop"}'
@@ -126,6 +128,12 @@ tests:
           - exp_labels: {instance: web1, name: shop, reason: quota}
             exp_annotations:
               summary: "shop on web1 lost records: quota"
+      - eval_time: 12m
+        alertname: LogRecordsDamaged
+        exp_alerts:
+          - exp_labels: {instance: web1, name: shop}
+            exp_annotations:
+              summary: "web1 lost records to corruption; check its disk"
       - eval_time: 30m
         alertname: LogRecordsLost
       - eval_time: 30m

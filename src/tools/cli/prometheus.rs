@@ -14,9 +14,9 @@ use crate::sys::fs::file::FileSystem;
 use crate::tools::receiver::{Refusal, Status};
 use serde_json::Value;
 
-use crate::tools::cli::health;
 use crate::tools::cli::metrics::Kind::{Counter, Gauge};
 use crate::tools::cli::metrics::{Kind, Page, Sample};
+use crate::tools::cli::{health, json};
 
 /// The maximum number of server addresses, per client name, for which the counters of exited
 /// processes are kept.
@@ -95,7 +95,7 @@ const REASONS: &[ByReason] = &[
         pipeline::Refusal::ALL.iter().map(|reason| reason.name()).collect()
     }),
     ("records_dropped_total", "Records accepted and then lost.", "dropped", || {
-        DropReason::ALL.iter().map(|reason| reason.name()).collect()
+        DropReason::ALL.iter().map(|reason| reason.name()).chain([json::EARLIER_RUN]).collect()
     }),
 ];
 
@@ -189,9 +189,11 @@ fn of_senders(series: &[Series<'_>]) -> Page {
     page.add("oldest_record_age_seconds", Gauge, help, ages);
     for (name, help, member, all) in REASONS {
         let samples = series.iter().flat_map(|one| {
-            let mut reasons = sums(one.counted().map(|of| &of[member]));
             // Every reason is exported from the start, since `rate()` needs an earlier sample.
-            all().into_iter().for_each(|reason| _ = reasons.entry(reason).or_default());
+            let mut reasons = BTreeMap::from_iter(all().into_iter().map(|reason| (reason, 0.0)));
+            for (reason, count) in one.counted().flat_map(|of| json::by_reason(of, member)) {
+                *reasons.entry(reason).or_default() += count as f64;
+            }
             reasons.into_iter().map(|(reason, value)| {
                 let labels = vec![one.label, ("reason", reason)];
                 Sample { labels, value }

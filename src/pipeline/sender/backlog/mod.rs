@@ -1016,12 +1016,12 @@ impl Backlog {
             if !spool.is_journaled {
                 spool.is_journaled = true;
                 let new = losses.journal.add_recovered(found, &source.lost_totals());
-                // The survey has warned of an erased spool.
-                if *id != OWN && !source.slot.is_erased() {
-                    warn_of_damage(&self.mailbox, &new);
-                }
+                report_damage(&self.mailbox, &self.counters, source, &new);
                 recovered.extend(new);
                 continue;
+            }
+            if *id != OWN {
+                report_damage(&self.mailbox, &self.counters, source, &found);
             }
             if std::mem::take(&mut spool.has_new_losses) || !found.is_empty() {
                 for lost in source.lost_totals().into_iter().filter(|lost| lost.total > 0) {
@@ -1047,11 +1047,13 @@ impl Backlog {
     }
 }
 
-/// Warns of the damaged records among the `losses` that were found in an orphan.
-fn warn_of_damage(mailbox: &Mailbox, losses: &[Loss]) {
+/// Counts and warns of the damaged records among the `losses` that were found in `orphan`.
+fn report_damage(mailbox: &Mailbox, counters: &Counters, orphan: &SpoolHandle, losses: &[Loss]) {
     let damaged = losses.iter().filter(|loss| loss.cause == Cause::Damaged);
     let count = damaged.map(|loss| loss.records.end - loss.records.start).sum();
-    if count > 0 {
+    counters.batch.adopted_damaged.add(count);
+    // The survey has warned of an erased spool.
+    if count > 0 && !orphan.slot.is_erased() {
         let message = format!(
             "dropped {} of an earlier run (damaged): its spool files are corrupt or missing; check \
              the disk, and spool.sync",

@@ -94,7 +94,9 @@ impl Statistics {
             oldest_ms: oldest_ms.map_or(0, |it| it.try_into().unwrap_or(0)),
             adoption_done: backlog.is_adoption_done(),
             adopted_delivered: backlog.adopted_delivered,
-            adopted_dropped: backlog.adopted_dropped + self.counters.batch.evicted_at_open.value(),
+            adopted_dropped: backlog.adopted_dropped
+                + self.counters.batch.evicted_at_open.value()
+                + self.counters.batch.adopted_damaged.value(),
             tls_unverified: settings.tls.insecure_skip_verification,
             sasl_cleartext: settings.sasl.insecure_cleartext,
             ..cx.pool.stats()

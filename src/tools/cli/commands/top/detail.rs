@@ -9,7 +9,7 @@ use crate::stats::delivery::Condition;
 use serde_json::Value;
 
 use crate::tools::cli::commands::top::row::Row;
-use crate::tools::cli::json::number;
+use crate::tools::cli::json::{by_reason, number};
 use crate::tools::cli::{sites, units};
 
 /// The maximum number of call sites shown in the detail view of a process.
@@ -38,7 +38,7 @@ pub(crate) fn lines(row: &Row) -> Vec<String> {
     for (title, name) in
         [("refused", "refused"), ("dropped", "dropped"), ("unrecovered spools", "slots_left")]
     {
-        let reasons = snapshot[name].as_object().into_iter().flatten();
+        let reasons = by_reason(snapshot, name).into_iter();
         let reasons: Vec<String> =
             reasons.map(|(reason, count)| format!("{reason} {count}")).collect();
         if !reasons.is_empty() {

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 
 use crate::InstanceId;
 
-use crate::tools::cli::json::number;
+use crate::tools::cli::json::{by_reason, number};
 use crate::tools::cli::processes::{Process, Processes, State};
 
 /// Records per second.
@@ -64,10 +64,7 @@ impl Rows {
                     None => None,
                 };
                 self.before.insert(process.instance, (counted, rates));
-                let lost = |kind: &str| {
-                    let reasons = process.snapshot[kind].as_object().into_iter().flatten();
-                    reasons.filter_map(|(_, count)| count.as_u64()).sum()
-                };
+                let lost = |kind: &str| by_reason(&process.snapshot, kind).values().sum();
                 Row {
                     rates: rates.filter(|_| process.state == State::Running),
                     refused: lost("refused"),

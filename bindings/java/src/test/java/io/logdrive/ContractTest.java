@@ -119,6 +119,24 @@ class ContractTest {
   }
 
   @Test
+  void metricsCountTheLostRecordsOfAnEarlierRun() throws Exception {
+    try (Receiver receiver = new Receiver()) {
+      receiver.kill();
+      Client earlier = Logdrive.open(receiver.url());
+      earlier.logger().info("lost");
+      Program.await("it is spooled", () -> earlier.stats().value("stored_bytes") > 0);
+      earlier.close(Duration.ofMillis(100));
+      Program.output(List.of("find", receiver.dir() + "/spool", "-name", "*.seg", "-delete"));
+      receiver.restart();
+      try (Client client = Logdrive.open(receiver.url())) {
+        SimpleMeterRegistry registry = new SimpleMeterRegistry();
+        new LogdriveMetrics(() -> client).bindTo(registry);
+        Program.await("it is counted", () -> registry.get("logdrive.records.dropped").functionCounter().count() == 1);
+      }
+    }
+  }
+
+  @Test
   void flushAndMetricsReportLossesAcrossReconfiguration() throws Exception {
     List<Client> clients = new ArrayList<>();
     SimpleMeterRegistry registry = new SimpleMeterRegistry();

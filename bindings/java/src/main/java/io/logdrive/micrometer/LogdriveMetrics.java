@@ -92,7 +92,7 @@ public final class LogdriveMetrics implements MeterBinder {
   }
 
   private static long lost(Stats stats) {
-    return stats.dropped() + stats.value("damaged");
+    return stats.dropped() + stats.value("damaged") + stats.value("adopted_dropped");
   }
 
   private static long crashSafe(Stats stats) {
