@@ -187,7 +187,8 @@ fn a_checked_flush_reports_each_truncation_of_the_arena_but_no_removal() {
         assert!(client.stats().arena_is_lost);
         assert_recovers();
     }
-    client.close(TIMEOUT).unwrap();
+    let error = client.close_checked(Some(TIMEOUT)).unwrap_err();
+    assert!(error.to_string().contains("dropped 2 records"), "{error}");
 }
 
 #[test]

@@ -349,3 +349,21 @@ fn a_level_that_would_discard_every_line_is_a_usage_error() {
     assert_eq!(output.status.code(), Some(2));
     assert!(String::from_utf8(output.stderr).unwrap().contains("would discard every line"));
 }
+
+#[test]
+fn lines_in_a_truncated_ring_file_count_as_damaged_and_not_as_waiting() {
+    let env = TestEnv::new();
+    let dirs = [env.receiver_dir(0)];
+    let address = reserved_address();
+    let _receiver = ReceiverProcess::start_at(address, &dirs[0], &[]);
+    let mut shipping = ShipProcess::start(&env.url(&[address], ""), &[], &[]);
+    shipping.send(b"line\n");
+    wait::until("the first line arrives", || bytes_below(&dirs[0].join("lines-0")) > 0);
+    fs::write(env.slots(&env.ring_dir())[0].join("arena"), "").unwrap();
+    shipping.send(&b"line\n".repeat(5));
+    let (code, summary) = shipping.finish();
+    let arrived = cat_lines(&dirs).iter().filter(|line| *line == b"line").count() as u64;
+    assert_eq!(field(&summary, "stored"), 0, "{summary}");
+    assert_eq!(field(&summary, "damaged"), 6 - arrived, "{summary}");
+    assert_eq!(code, Some(1), "{summary}");
+}

@@ -308,7 +308,11 @@ impl Delivery {
         // records too.
         let mut stats = self.client.stats();
         // The client counts only the records drained from its rings, so use the count kept here.
-        stats.accepted = self.accepted + stats.loss_reports;
+        let accepted = self.accepted + stats.loss_reports;
+        if stats.arena_is_lost {
+            stats.sender.damaged += accepted.saturating_sub(stats.accepted);
+        }
+        stats.accepted = accepted;
         // These calls were retried, so nothing was refused.
         stats.refused.retain(|(reason, _)| !RETRIED_REASONS.contains(reason));
         if self.stopped > 0 {

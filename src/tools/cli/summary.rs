@@ -26,6 +26,8 @@ pub(crate) struct Summary {
     #[serde(serialize_with = "json::object")]
     refused: Vec<(&'static str, u64)>,
     damaged: u64,
+    #[serde(skip)]
+    arena_is_lost: bool,
     /// Records that could not be written to any file before the client closed.
     lost: u64,
     loss_reports: u64,
@@ -58,7 +60,7 @@ impl Summary {
             + stats.lost_at_close;
         let mut dropped = sender.dropped.clone();
         if sender.adopted_dropped > 0 {
-            dropped.push(("earlier_run", sender.adopted_dropped));
+            dropped.push((json::EARLIER_RUN, sender.adopted_dropped));
         }
         let has_logged = stats.accepted > 0 && !stats.instance.is_empty();
         let instances = has_logged.then(|| (stats.instance.clone(), stats.accepted));
@@ -72,6 +74,7 @@ impl Summary {
             dropped,
             refused: stats.refused.clone(),
             damaged: sender.damaged + stats.spool_damages,
+            arena_is_lost: stats.arena_is_lost,
             lost: stats.lost_at_close,
             loss_reports: stats.loss_reports,
             spool_errors: stats.spool_errors,
@@ -92,6 +95,7 @@ impl Summary {
         self.unconfirmed += next.unconfirmed;
         self.stored += next.stored;
         self.damaged += next.damaged;
+        self.arena_is_lost |= next.arena_is_lost;
         self.lost += next.lost;
         self.loss_reports += next.loss_reports;
         self.spool_errors += next.spool_errors;
@@ -125,6 +129,7 @@ impl Summary {
             && self.dropped.is_empty()
             && self.refused.is_empty()
             && self.damaged == 0
+            && !self.arena_is_lost
             && self.lost == 0
             && self.spool_errors == 0;
         if is_good { Outcome::Good } else { Outcome::Bad }
@@ -162,9 +167,12 @@ impl Summary {
         if self.damaged > 0 {
             let _infallible = write!(
                 text,
-                "; damaged: {} ranges (run `logdrive verify` to count the lost records)",
+                "; damaged: {} (run `logdrive verify` to count the lost records)",
                 self.damaged
             );
+        }
+        if self.arena_is_lost {
+            text.push_str("; the ring file was truncated");
         }
         if self.lost > 0 {
             let _infallible = write!(
@@ -295,6 +303,6 @@ mod tests {
         assert!(line.contains("\"dropped\":{\"quota\":5,\"rejected\":2}"), "{line}");
         assert!(line.contains(r#""instances":{"i1":1,"i2":2,"i4":4}"#), "{line}");
         assert!(sum.text().starts_with("7 records delivered, 0 stored"), "{}", sum.text());
-        assert!(sum.text().contains("damaged: 3 ranges (run `logdrive verify`"), "{}", sum.text());
+        assert!(sum.text().contains("damaged: 3 (run `logdrive verify`"), "{}", sum.text());
     }
 }
