@@ -49,7 +49,8 @@ An option can come from any of these sources. Later ones in the table override e
 | Setter or `--set` | `config.set("spool.bytes_max", "4GiB")` |
 
 A file is read only on request: by `Config::load_file` in Rust, `logdrive_config_load_file` in C and
-`load_file` in C++. Python, Java and the commands do not read such a file.
+`load_file` in C++. Python, Java and the commands do not read such a file. A configuration object
+ignores the environment until you call its `load_environment`.
 
 `destination.NAME` and `destination.NAME.OPTION` add destinations; see docs/local-outputs.md.
 
