@@ -99,17 +99,13 @@ impl Handle {
         self.is_closed.load(Ordering::Relaxed)
     }
 
-    /// Waits until all accepted records are acknowledged. Returns `false` on timeout, or if records
-    /// were dropped since the previous flush. A closed handle repeats the result of closing.
+    /// Waits until all accepted records are acknowledged. Returns `false` on timeout. A closed
+    /// handle repeats the result of closing.
     pub(crate) fn flush(&self, py: Python<'_>, deadline: Duration) -> PyResult<bool> {
-        let before = self.core.reported_losses();
-        let is_flushed = match self.is_closed() {
-            true => self.is_fully_delivered(),
-            false => {
-                self.wait(py, |go_on| self.core.flush_interruptibly(deadline, go_on).is_ok())?
-            }
-        };
-        Ok(is_flushed && self.core.report_losses_since(before).dropped == 0)
+        if self.is_closed() {
+            return Ok(self.is_fully_delivered());
+        }
+        self.wait(py, |go_on| self.core.flush_interruptibly(deadline, go_on).is_ok())
     }
 
     /// Waits for each destination while it makes progress. Returns `false` if records remain.

@@ -143,6 +143,14 @@ def test_a_rejection_fails_one_flush_and_reaches_the_callback(rejecting):
     assert log.close() is False
 
 
+def test_a_handlers_flush_does_not_hide_a_loss_from_the_application(rejecting):
+    with logdrive.Client(rejecting, warnings=False) as log:
+        assert log.info("poison") and log.info("fine")
+        logdrive.Handler(log, flush_timeout=PATIENCE_SECONDS).flush()
+        assert log.stats()["dropped"] == {"rejected": 1}
+        assert log.flush(PATIENCE_SECONDS) is False
+
+
 def test_close_reports_a_loss_in_an_additional_destination(rejecting, tmp_path):
     log = logdrive.Client(f"file://{tmp_path}/app.log", destination_central=rejecting, warnings=False)
     assert log.info("poison") and log.info("fine") and log.close(PATIENCE_SECONDS) is False

@@ -107,6 +107,7 @@ class Logger:
     def flush(self, timeout: float | None = None) -> bool:
         return self._client._failure is None
 
+    _flush_unchecked = flush
     _flush_unless_stalled = flush
 
     def stats(self) -> dict[str, Any]:

@@ -248,7 +248,7 @@ class Handler(_native.RecordHandler, logging.Handler):
         if timeout is None:
             self.target._flush_unless_stalled()
         else:
-            self.target.flush(timeout)
+            self.target._flush_unchecked(timeout)
 
     def close(self) -> None:
         """Flushes and closes the client, if the handler opened it. The next record reopens it.
