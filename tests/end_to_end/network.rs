@@ -147,3 +147,20 @@ fn a_request_without_a_response_does_not_keep_new_records_out_of_a_full_spool() 
     wait::until("the oldest are dropped", || client.stats().dropped_total() > 0);
     assert!(client.close(std::time::Duration::ZERO).is_err());
 }
+
+#[test]
+fn a_connection_rebinds_after_its_limit_of_records() {
+    let env = TestEnv::new();
+    let address = reserved_address();
+    let _receiver = ReceiverProcess::start_at(address, &env.receiver_dir(0), &[]);
+    let client = env.client(&[address], "lanes=1&rebind.records=1000&rebind.interval=0");
+    for _round in 0..5 {
+        for _ in 0..600 {
+            client.log(Severity::Info, "line").unwrap();
+        }
+        client.flush(wait::TIMEOUT).unwrap();
+    }
+    let stats = client.close(wait::TIMEOUT).unwrap();
+    // The limit has a jitter of 15%.
+    assert!((2..=3).contains(&stats.sender.rebinds), "{stats:?}");
+}

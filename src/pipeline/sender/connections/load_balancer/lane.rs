@@ -246,6 +246,17 @@ impl Lane {
         self.recent.add(now, batch.bytes);
     }
 
+    /// Replaces the newest batch if it has the token of `batch`, and returns the replaced estimate.
+    pub(super) fn resize(&mut self, batch: BatchReservation) -> Option<BatchReservation> {
+        let newest = self.in_flight.back_mut().filter(|it| it.batch.token == batch.token)?;
+        let estimate = std::mem::replace(&mut newest.batch, batch);
+        self.in_flight_bytes -= u64::from(estimate.bytes);
+        self.in_flight_bytes += u64::from(batch.bytes);
+        self.rebind_limit.refund(estimate.bytes, estimate.records);
+        self.rebind_limit.spend(batch.bytes, batch.records);
+        Some(estimate)
+    }
+
     /// Removes the batch with this token, if it is in flight on this lane.
     pub(super) fn remove_in_flight(&mut self, token: u64) -> Option<InFlight> {
         let position = self.in_flight.iter().position(|entry| entry.batch.token == token)?;

@@ -1372,14 +1372,10 @@ impl LoadBalancer {
     /// Corrects the size of the lane's newest batch, which was merged or split after `assign`.
     pub fn resize(&mut self, lane: LaneId, batch: BatchReservation) {
         let Some(index) = self.lane_index(lane) else { return };
-        let lane = &mut self.lanes[index];
-        let newest = lane.in_flight.back_mut().filter(|it| it.batch.token == batch.token);
-        let Some(newest) = newest else { return };
-        let estimate = std::mem::replace(&mut newest.batch, batch);
-        let resized = |total: u64| total - u64::from(estimate.bytes) + u64::from(batch.bytes);
-        lane.in_flight_bytes = resized(lane.in_flight_bytes);
+        let Some(estimate) = self.lanes[index].resize(batch) else { return };
         if let Some(server) = self.server_of(index) {
-            server.in_flight_bytes = resized(server.in_flight_bytes);
+            server.in_flight_bytes -= u64::from(estimate.bytes);
+            server.in_flight_bytes += u64::from(batch.bytes);
         }
     }
 

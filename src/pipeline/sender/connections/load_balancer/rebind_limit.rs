@@ -7,12 +7,14 @@ use fastrand::Rng;
 use crate::pipeline::sender::connections::load_balancer::Options;
 use crate::primitives::ids::Moment;
 
-/// The bytes, records and time that a connection may still use before its lane rebinds. The limits
+/// The bytes, records and time that a connection may use before its lane rebinds. The limits
 /// are randomized for each connection.
 #[derive(Clone, Debug, Default)]
 pub(super) struct RebindLimit {
     bytes: Option<u64>,
     records: Option<u64>,
+    spent_bytes: u64,
+    spent_records: u64,
     until: Option<Moment>,
     /// Replaces `until` once the connection has carried a batch.
     until_if_used: Option<Moment>,
@@ -38,11 +40,17 @@ impl RebindLimit {
     }
 
     pub(super) fn spend(&mut self, bytes: u32, records: u32) {
-        self.bytes = self.bytes.map(|left| left.saturating_sub(u64::from(bytes)));
-        self.records = self.records.map(|left| left.saturating_sub(u64::from(records)));
+        self.spent_bytes += u64::from(bytes);
+        self.spent_records += u64::from(records);
         if let Some(until) = self.until_if_used.take() {
             self.until = self.until.min(Some(until));
         }
+    }
+
+    /// Takes back an estimate that was passed to `spend`.
+    pub(super) fn refund(&mut self, bytes: u32, records: u32) {
+        self.spent_bytes = self.spent_bytes.saturating_sub(u64::from(bytes));
+        self.spent_records = self.spent_records.saturating_sub(u64::from(records));
     }
 
     /// Ends the connection's allowed lifetime at `now`, so that its lane is due to rebind.
@@ -55,8 +63,8 @@ impl RebindLimit {
     }
 
     pub(super) fn is_spent(&self, now: Moment) -> bool {
-        self.bytes == Some(0)
-            || self.records == Some(0)
+        self.bytes.is_some_and(|limit| self.spent_bytes >= limit)
+            || self.records.is_some_and(|limit| self.spent_records >= limit)
             || self.until.is_some_and(|until| now >= until)
     }
 }
