@@ -69,8 +69,8 @@ impl Handle {
     /// Checks the configuration and directories, without creating files or threads. With a
     /// `sharing_key`, the client is shared among the handles with that key and equal options.
     pub(crate) fn open(mut config: Config, sharing_key: Option<u64>) -> Result<Arc<Self>, Error> {
-        let notices = Notices::subscribe(&mut config);
         let settings = config.settings()?;
+        let notices = Notices::subscribe(&mut config, settings.client.warnings);
         let is_eager = settings.client.control == Control::Eager;
         let start = if is_eager { Start::Now } else { Start::Lazy };
         let mut shared_handle = None;

@@ -17,6 +17,8 @@ static NOTIFICATIONS: AtomicU32 = AtomicU32::new(0);
 
 #[derive(Default)]
 pub(crate) struct Notices {
+    /// The option `warnings`.
+    is_enabled: bool,
     /// A bit set, indexed by `Code` number, of the refusal reasons that have already occurred. Only
     /// the first refusal for each reason causes an immediate warning.
     reported: AtomicU32,
@@ -32,10 +34,10 @@ pub(crate) struct Notices {
 
 impl Notices {
     /// Subscribes to the warnings of the client that `config` will start.
-    pub(crate) fn subscribe(config: &mut Config) -> Self {
+    pub(crate) fn subscribe(config: &mut Config, is_enabled: bool) -> Self {
         // Relaxed, both: a hint; the warnings themselves are behind a lock.
         config.poll_warnings(|| _ = NOTIFICATIONS.fetch_add(1, Ordering::Relaxed));
-        Self { seen: NOTIFICATIONS.load(Ordering::Relaxed).into(), ..Self::default() }
+        Self { is_enabled, seen: NOTIFICATIONS.load(Ordering::Relaxed).into(), ..Self::default() }
     }
 
     pub(crate) fn callback(&self, py: Python<'_>) -> Option<Py<PyAny>> {
@@ -92,6 +94,9 @@ impl Notices {
     /// the client is running, this does nothing, because the client sends its own warning there.
     #[cold]
     pub(crate) fn refused(&self, py: Python<'_>, reason: Code) -> PyResult<()> {
+        if !self.is_enabled {
+            return Ok(());
+        }
         let is_running = !matches!(reason, Code::Closed | Code::Starting);
         if self.is_first(reason) && !(is_running && self.callback(py).is_some()) {
             let message = format!("refused a record: {reason} (stats() counts all of them)");

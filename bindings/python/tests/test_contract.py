@@ -151,6 +151,13 @@ def test_a_handlers_flush_does_not_hide_a_loss_from_the_application(rejecting):
         assert log.flush(PATIENCE_SECONDS) is False
 
 
+@pytest.mark.parametrize("is_enabled", [True, False])
+def test_the_warnings_option_covers_refused_calls(tmp_path, recwarn, is_enabled):
+    with logdrive.Client(f"file://{tmp_path}/app.log", warnings=is_enabled) as log:
+        assert log.info("x" * 400_000) is False
+    assert any(it.category is logdrive.DeliveryWarning for it in recwarn) is is_enabled
+
+
 def test_close_reports_a_loss_in_an_additional_destination(rejecting, tmp_path):
     log = logdrive.Client(f"file://{tmp_path}/app.log", destination_central=rejecting, warnings=False)
     assert log.info("poison") and log.info("fine") and log.close(PATIENCE_SECONDS) is False
