@@ -74,7 +74,7 @@ codes! {
     /// because another thread is creating them or creating them has failed.
     Starting = 13, "STARTING", "the client's threads or rings are not ready yet; retry the log call";
     /// The spool is nearly full, and the rest is kept for more severe records (`spool.full`).
-    SpoolFull = 14, "SPOOL_FULL", "the spool is nearly full and the record is below WARN: raise spool.bytes_max";
+    SpoolFull = 14, "SPOOL_FULL", "the spool is full, or nearly full and the record is below WARN: raise spool.bytes_max";
 }
 
 impl Code {

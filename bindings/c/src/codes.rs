@@ -40,7 +40,7 @@ pub const LOGDRIVE_INTERNAL: i32 = 11;
 pub const LOGDRIVE_DAMAGED: i32 = 12;
 /// Threads cannot be started now, or a forked child has no rings yet; the record was refused.
 pub const LOGDRIVE_STARTING: i32 = 13;
-/// The spool is nearly full and the record is below WARN.
+/// The spool is full, or nearly full and the record is below WARN.
 pub const LOGDRIVE_SPOOL_FULL: i32 = 14;
 
 /// The most verbose level.
@@ -159,7 +159,7 @@ static TEXTS: [&CStr; 15] = [
     c"an internal error was caught; please report it",
     c"a file is corrupt or has an unsupported format version",
     c"the client's threads or rings are not ready yet; retry the log call",
-    c"the spool is nearly full and the record is below WARN: raise spool.bytes_max",
+    c"the spool is full, or nearly full and the record is below WARN: raise spool.bytes_max",
 ];
 
 #[cfg(test)]
