@@ -49,7 +49,7 @@ impl Fleet {
     fn start(topology: Topology, options: &str) -> Self {
         let (env, namespace) = (TestEnv::new(), Namespace::new());
         let receivers = (0..RECEIVERS)
-            .map(|n| (n + 1 < RECEIVERS).then(|| receiver(&namespace, n, &env.receiver_dir(n))))
+            .map(|n| (n + 1 < RECEIVERS).then(|| receiver(&namespace, n, &receiver_dir(&env, n))))
             .collect();
         let mut fleet = Self { env, namespace, receivers, producers: Vec::new(), _balancer: None };
         let (host, more) = match topology {
@@ -80,7 +80,7 @@ impl Fleet {
     }
 
     fn dirs(&self) -> Vec<PathBuf> {
-        (0..RECEIVERS).map(|number| self.env.receiver_dir(number)).collect()
+        (0..RECEIVERS).map(|number| receiver_dir(&self.env, number)).collect()
     }
 
     /// Returns the KiB that each running receiver stores during [`SPAN`], after one period.
@@ -106,7 +106,7 @@ impl Fleet {
         if let Some(old) = self.receivers[number].take() {
             old.kill();
         }
-        let dir = self.env.receiver_dir(number);
+        let dir = receiver_dir(&self.env, number);
         self.receivers[number] = Some(receiver(&self.namespace, number, &dir));
     }
 
@@ -118,6 +118,11 @@ impl Fleet {
         verify(&dirs);
         check(&runs, &cat_lines(&dirs));
     }
+}
+
+/// The receivers store in memory, because one whose disk stalls rightly gets a smaller share.
+fn receiver_dir(env: &TestEnv, number: usize) -> PathBuf {
+    env.memory_file(&format!("receiver-{number}"))
 }
 
 fn haproxy(fleet: &Fleet, algorithm: &str) -> Peer {
