@@ -473,6 +473,19 @@ mod tests {
         }
     }
 
+    /// The sender raises its limit in this way after an outage.
+    #[test]
+    fn a_request_grows_if_its_limit_is_two_and_a_half_times_the_previous_one() {
+        let texts = vec!["~".repeat(200); 30];
+        for previous in 1..10 {
+            let mut session = session(None).unwrap();
+            let portion = Portion { skipped: 0, records: 30, request_bytes_max: previous * 500 };
+            let body = send_portion(&mut *session, 0, &texts, portion);
+            let records = write(&mut *session, &body).matches(texts[0].as_str()).count();
+            assert!(records > previous, "{records} after {previous}");
+        }
+    }
+
     fn answers(session: &mut dyn Session) -> Vec<(u64, String)> {
         let mut found = Vec::new();
         while let Some(event) = session.poll_event() {

@@ -63,8 +63,11 @@ impl<'a> Part<'a> {
             return None;
         };
         // A generous guess, because a record that does not fit makes the caller encode all again.
+        // The second record has no margin: the sender raises its limit in proportion to the last
+        // request, so a request of one record could otherwise never grow.
         let stored_bytes = rest_bytes - self.records.rest().len();
-        let expected_bytes = stored_bytes + encoded_bytes.saturating_sub(self.encoded_bytes);
+        let margin_bytes = if self.taken == 1 { 0 } else { stored_bytes };
+        let expected_bytes = margin_bytes + encoded_bytes.saturating_sub(self.encoded_bytes);
         if self.taken >= self.records_min && encoded_bytes + expected_bytes > self.room_bytes {
             return None;
         }
