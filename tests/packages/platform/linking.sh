@@ -36,7 +36,7 @@ rejects() {
     ! configure "$@" && grep -q 'considered but not accepted' configured || { cat configured && return 1; }
 }
 
-for wanted in '' 0.1 0.2 0.0.1...1.0 0.0.1...0.2.2; do finds logdrive "$wanted" lib/liblogdrive.so; done
+for wanted in '' 0.1 0.2 0.0.1...1.0 0.0.1...0.2.3; do finds logdrive "$wanted" lib/liblogdrive.so; done
 for wanted in 0.0 0.3 '0.0.1...<0.2' 0.3...1.0; do rejects logdrive "$wanted"; done
 cp -al logdrive 'moved [1]'
 finds 'moved [1]' 0.1 lib/liblogdrive.so
