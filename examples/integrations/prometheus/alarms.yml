@@ -4,17 +4,46 @@
 groups:
   - name: logdrive
     rules:
+      # increase() needs an earlier sample, which a service's first run and a failed scrape lack.
+      # The rules for losses therefore also fire for a counter that appears above its last value.
       - alert: LogRecordsLost
-        expr: increase(logdrive_records_dropped_total[5m]) > 0
+        expr: |
+          increase(logdrive_records_dropped_total[5m]) > 0
+          or logdrive_records_dropped_total > 0
+            unless logdrive_records_dropped_total
+              <= last_over_time(logdrive_records_dropped_total[1d] offset 5m)
         annotations:
           summary: "{{ $labels.name }} on {{ $labels.instance }} lost records: {{ $labels.reason }}"
       - alert: LogRecordsDamaged
-        expr: increase(logdrive_records_damaged_total[5m]) > 0
+        expr: |
+          increase(logdrive_records_damaged_total[5m]) > 0
+          or logdrive_records_damaged_total > 0
+            unless logdrive_records_damaged_total
+              <= last_over_time(logdrive_records_damaged_total[1d] offset 5m)
         annotations:
           summary: "{{ $labels.instance }} lost records to corruption; check its disk"
+      - alert: LogRecordsLostFromMemory
+        expr: |
+          increase(logdrive_records_lost_total{reason=~"lost_at_close|ring_truncated"}[5m]) > 0
+          or logdrive_records_lost_total{reason=~"lost_at_close|ring_truncated"} > 0
+            unless logdrive_records_lost_total
+              <= last_over_time(logdrive_records_lost_total[1d] offset 5m)
+        annotations:
+          summary: "{{ $labels.name }} on {{ $labels.instance }} lost records: {{ $labels.reason }}"
+      - alert: LogFileLost
+        expr: |
+          increase(logdrive_files_lost_total[5m]) > 0
+          or logdrive_files_lost_total > 0
+            unless logdrive_files_lost_total
+              <= last_over_time(logdrive_files_lost_total[1d] offset 5m)
+        annotations:
+          summary: "{{ $labels.instance }} could not read a log file to its end"
       - alert: LogRecordsRefused
-        expr: increase(logdrive_records_refused_total[5m]) > 0
-        for: 5m
+        expr: |
+          increase(logdrive_records_refused_total[5m]) > 0
+          or logdrive_records_refused_total > 0
+            unless logdrive_records_refused_total
+              <= last_over_time(logdrive_records_refused_total[1d] offset 5m)
         annotations:
           summary: "{{ $labels.instance }} is refusing records: {{ $labels.reason }}"
       - alert: LogReceiversAway
@@ -62,7 +91,9 @@ groups:
         annotations:
           summary: "{{ $labels.name }} on {{ $labels.instance }} exited and left waiting records"
       - alert: LogSpoolNearlyFull
-        expr: logdrive_spool_bytes > 0.8 * logdrive_spool_limit_bytes
+        expr: |
+          logdrive_spool_bytes > 0.8 * logdrive_spool_limit_bytes
+          or max without (kind) (logdrive_problem{kind="full"}) == 1
         for: 1m
         annotations:
           summary: "{{ $labels.name }} on {{ $labels.instance }} has a spool that is over 80 % full"

@@ -171,3 +171,57 @@ tests:
           - exp_labels: {instance: logs1}
             exp_annotations:
               summary: "logs1 cannot verify the log; see its status page"
+  # A job loses records before its first scrape. Later, the scrapes fail for ten minutes.
+  - interval: 1m
+    input_series:
+      - series: 'logdrive_records_dropped_total{instance="web1", name="job", reason="quota"}'
+        values: "_x10 7x10 stale _x9 7x10"
+      - series: 'logdrive_records_damaged_total{instance="web1", name="job"}'
+        values: "_x10 7x10 stale _x9 7x10"
+      - series: 'logdrive_records_lost_total{instance="web1", name="job", reason="lost_at_close"}'
+        values: "_x10 7x10 stale _x9 7x10"
+      - series: 'logdrive_records_refused_total{instance="web1", name="job", reason="spool_full"}'
+        values: "_x10 7x10 stale _x9 7x10"
+      - series: 'logdrive_files_lost_total{instance="web1", name="job"}'
+        values: "_x10 7x10 stale _x9 7x10"
+    alert_rule_test:
+      - eval_time: 11m
+        alertname: LogRecordsLost
+        exp_alerts:
+          - exp_labels: {instance: web1, name: job, reason: quota}
+            exp_annotations:
+              summary: "job on web1 lost records: quota"
+      - eval_time: 33m
+        alertname: LogRecordsLost
+      - eval_time: 11m
+        alertname: LogRecordsDamaged
+        exp_alerts:
+          - exp_labels: {instance: web1, name: job}
+            exp_annotations:
+              summary: "web1 lost records to corruption; check its disk"
+      - eval_time: 33m
+        alertname: LogRecordsDamaged
+      - eval_time: 11m
+        alertname: LogRecordsLostFromMemory
+        exp_alerts:
+          - exp_labels: {instance: web1, name: job, reason: lost_at_close}
+            exp_annotations:
+              summary: "job on web1 lost records: lost_at_close"
+      - eval_time: 33m
+        alertname: LogRecordsLostFromMemory
+      - eval_time: 11m
+        alertname: LogRecordsRefused
+        exp_alerts:
+          - exp_labels: {instance: web1, name: job, reason: spool_full}
+            exp_annotations:
+              summary: "web1 is refusing records: spool_full"
+      - eval_time: 33m
+        alertname: LogRecordsRefused
+      - eval_time: 11m
+        alertname: LogFileLost
+        exp_alerts:
+          - exp_labels: {instance: web1, name: job}
+            exp_annotations:
+              summary: "web1 could not read a log file to its end"
+      - eval_time: 33m
+        alertname: LogFileLost
