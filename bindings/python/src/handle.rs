@@ -34,6 +34,9 @@ pub(crate) struct Handle {
     is_closed: AtomicBool,
     /// The result of closing: whether every accepted record was delivered.
     is_fully_delivered: AtomicBool,
+    /// Whether refused calls make a flush fail. That is so if they may be a framework's,
+    /// whose caller gets no result.
+    reports_refusals: AtomicBool,
     pub(crate) notices: Notices,
 }
 
@@ -89,6 +92,8 @@ impl Handle {
             follows_control: settings.follows_control(),
             is_closed: AtomicBool::new(false),
             is_fully_delivered: AtomicBool::new(false),
+            // Only handlers share a client, and the flush of one consumes the report of all.
+            reports_refusals: AtomicBool::new(sharing_key.is_some()),
             notices,
         }))
     }
@@ -97,6 +102,19 @@ impl Handle {
     pub(crate) fn is_closed(&self) -> bool {
         // Relaxed: the flag guards no other data.
         self.is_closed.load(Ordering::Relaxed)
+    }
+
+    /// Notes that a record of a logging framework was refused.
+    #[cold]
+    pub(crate) fn on_adapter_refusal(&self) {
+        // Relaxed: the flag guards no other data.
+        self.reports_refusals.store(true, Ordering::Relaxed);
+    }
+
+    /// Whether the application may not know of some of the `refused` calls.
+    pub(crate) fn has_unseen(&self, refused: u64) -> bool {
+        // Relaxed: see `on_adapter_refusal`.
+        refused > 0 && self.reports_refusals.load(Ordering::Relaxed)
     }
 
     /// Waits until all accepted records are acknowledged. Returns `false` on timeout. A closed

@@ -466,6 +466,10 @@ impl<'a, 'py> Output<'a, 'py> {
         };
         let structured = Structured { fields: attributes.fields(), time, text: text.bytes() };
         let written = logger.write(py, severity, None, (structured, source), line.as_ref());
+        if written.is_err() {
+            client.on_adapter_refusal();
+        }
+
         let (followed_in, process) = (&self.handler.get().followed_in, fork::generation());
         // Relaxed: a repeated call is harmless.
         if followed_in.load(Ordering::Relaxed) != process && written != Ok(false) {
