@@ -103,7 +103,7 @@ impl Screen {
             grouped(stats.accepted),
             grouped(stats.sender.delivered),
             grouped(waiting(stats)),
-            grouped(stats.dropped_total()),
+            grouped(stats.lost_total()),
             grouped(self.rate as u64),
             shares,
             bytes(stats.bytes_in),
@@ -130,7 +130,7 @@ impl Screen {
             ("in spool", grouped(waiting(stats)), "before compression", bytes(stats.bytes_in)),
             (
                 "dropped",
-                grouped(stats.dropped_total()),
+                grouped(stats.lost_total()),
                 "after",
                 format!("{} ({ratio:.1} x)", bytes(stats.bytes_sealed)),
             ),
@@ -181,7 +181,7 @@ impl Screen {
 
 /// Returns the number of accepted lines that are neither acknowledged nor dropped yet.
 fn waiting(stats: &Snapshot) -> u64 {
-    stats.accepted.saturating_sub(stats.sender.delivered + stats.dropped_total())
+    stats.accepted.saturating_sub(stats.sender.delivered + stats.lost_total())
 }
 
 /// Returns `records` as a percentage of the records that all receivers have acknowledged.

@@ -52,7 +52,7 @@ use crate::record::Severity;
 use crate::ring::{Consumer, DumpCause};
 use crate::stats::health::records;
 use crate::stats::monitor::Check;
-use crate::stats::{Health, Snapshot, add_count};
+use crate::stats::{Health, Snapshot, losses};
 use crate::sys::process::exit::is_finalizing;
 
 /// The stream of the URL's topic.
@@ -71,7 +71,7 @@ const FIRST_STREAM: StreamId = StreamId(0);
 /// let log = logdrive::Client::open("file:///var/log/shop/app.log?name=shop")?;
 /// logdrive::info!(log, user = "ada", "order {} placed", 4711);
 /// let stats = log.close(std::time::Duration::from_secs(5))?;
-/// assert_eq!(stats.dropped_total(), 0);
+/// assert_eq!(stats.lost_total(), 0);
 /// # Ok::<(), logdrive::Error>(())
 /// ```
 ///
@@ -491,7 +491,7 @@ impl Client {
         let mut refused = self.fork_chain().refused_without_pipeline();
         for telemetry in self.fork_chain().processes().flat_map(ProcessState::all_telemetry) {
             let stats = telemetry.read();
-            dropped += telemetry.dropped(&stats);
+            dropped += telemetry.lost_in_this_run(&stats);
             refused += stats.refused_total();
         }
         if let Some(process) = self.fork_chain().processes().next() {
@@ -571,9 +571,9 @@ impl Client {
 
     /// Stops accepting records on all clones, flushes, and releases threads and shared memory.
     ///
-    /// Returns the final statistics of the main destination. Their `dropped` and `damaged` counts
-    /// cover all destinations, so check them to learn whether anything was lost. For the counts of
-    /// each destination by itself, call [`Client::health`] on a clone.
+    /// Returns the final statistics of the main destination. Their [`Snapshot::lost_total`] and its
+    /// parts cover all destinations, so check that to learn whether anything was lost. For the
+    /// counts of each destination by itself, call [`Client::health`] on a clone.
     ///
     /// A thread that is stuck on an unresponsive disk is abandoned about ten seconds after the
     /// deadline. Its spool then stays locked until the process exits.
@@ -593,7 +593,7 @@ impl Client {
     /// ```
     /// async fn shut_down(log: logdrive::Client) -> Result<(), logdrive::Error> {
     ///     let stats = log.close_async(std::time::Duration::from_secs(5)).await?;
-    ///     println!("{} records were dropped", stats.dropped_total());
+    ///     println!("{} records were lost", stats.lost_total());
     ///     Ok(())
     /// }
     /// ```
@@ -668,7 +668,7 @@ impl Client {
     #[doc(hidden)]
     pub fn check_drops(&self) -> Result<(), Error> {
         let destinations = self.fork_chain().processes().flat_map(ProcessState::all_telemetry);
-        match destinations.map(|telemetry| telemetry.dropped(&telemetry.read())).sum() {
+        match destinations.map(|telemetry| telemetry.lost_in_this_run(&telemetry.read())).sum() {
             0 => Ok(()),
             count => Err(Error::new(Code::Io, format!("dropped {}", records(count)))),
         }
@@ -678,16 +678,11 @@ impl Client {
         if !self.fork_chain().stop(deadline) {
             return Err(self.timeout_error());
         }
+
+        let telemetry = self.fork_chain().processes().flat_map(ProcessState::all_telemetry);
+        let destinations = Vec::from_iter(telemetry.map(|telemetry| telemetry.read()));
         let mut stats = self.stats();
-        stats.sender.dropped.clear();
-        stats.sender.damaged = 0;
-        for telemetry in self.fork_chain().processes().flat_map(ProcessState::all_telemetry) {
-            let sender = telemetry.read().sender;
-            stats.sender.damaged += sender.damaged;
-            for (reason, count) in sender.dropped {
-                add_count(&mut stats.sender.dropped, reason, count);
-            }
-        }
+        losses::sum_destinations(&mut stats, &destinations);
         Ok(stats)
     }
 

@@ -5,7 +5,6 @@ use std::time::Duration;
 use crate::outputs::decoder::Decoder;
 use crate::outputs::http::{self, Form, Part, Reply, Service};
 use crate::outputs::session::{Answer, Routing, Scheme};
-use crate::primitives::warning::WEB_PAGE_WARNING;
 use crate::record::json::Encoder;
 
 /// A response body counts as a web page if it has one of these tags within its first
@@ -62,7 +61,7 @@ impl Service for Lines {
                 return reply.foreign("an API response but a sign-in form");
             }
             if let Some(first) = answers.first_mut() {
-                *first = Answer::Partial { rejected: 0, reason: WEB_PAGE_WARNING.to_owned() };
+                *first = Answer::WebPage;
             }
         }
         answers

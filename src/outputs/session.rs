@@ -384,6 +384,8 @@ pub enum Answer {
         /// The server's reason.
         reason: String,
     },
+    /// The server has answered with a success status and a web page. The batch counts as delivered.
+    WebPage,
     /// A temporary error: the same bytes are sent again.
     Retriable(Retriable),
     /// The server does not accept the batch in this form. It is rewritten, split or dropped.
@@ -403,6 +405,10 @@ impl Answer {
             Self::Retriable(Retriable { reason, .. })
             | Self::Rejected(Rejected { reason, .. })
             | Self::Partial { reason, .. } => Some(reason),
+            Self::WebPage => Some(
+                "the response is a web page, so records that count as delivered may not be \
+                 stored; check the URL and credentials",
+            ),
             Self::Itemized(errors) => errors.first().map(|error| error.reason.as_str()),
             Self::Delivered(_) | Self::Written | Self::Renumber(_) | Self::Regroup(_) => None,
         }

@@ -39,7 +39,7 @@ use crate::primitives::end::End;
 use crate::primitives::ids::Moment;
 use crate::primitives::loss::Cause;
 use crate::primitives::vec_map::VecSet;
-use crate::stats::{Counters, Snapshot};
+use crate::stats::{Counters, Snapshot, losses};
 use crate::storage::slots::SlotDirs;
 use crate::storage::spool;
 use crate::storage::spool::{CommitError, DropReason};
@@ -161,16 +161,18 @@ pub(crate) struct RelayObserver {
 impl RelayObserver {
     /// Returns the statistics of the spool and the sender.
     pub(crate) fn stats(&self) -> Snapshot {
+        let mut counted = self.counters.snapshot();
+        losses::count_lost_at_close(&mut counted, self.disk.lost_at_close());
         Snapshot {
             spool_bytes_max: self.spool_bytes_max,
             spool_memory_mode: self.disk.is_memory_mode(),
-            ..self.counters.snapshot()
+            ..counted
         }
     }
 
     #[cfg(feature = "cli")]
     pub(crate) fn health(&self, now: Moment) -> crate::stats::Health {
-        self.counters.assess(self.stats(), now)
+        self.counters.assess(self.stats(), None, now)
     }
 }
 

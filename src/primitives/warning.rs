@@ -7,13 +7,6 @@ use crate::primitives::event::Callback;
 /// Ends the description of records that wait in a spool which is in shared memory.
 pub(crate) const REBOOT_ERASES: &str = "; without spool.dir, a reboot would erase them";
 
-/// The text at the end of a server's `last_failure` statistic if it has answered a request with a
-/// success status and an HTML page, which suggests a wrong URL or a login page.
-pub(crate) const WEB_PAGE_WARNING: &str = "the response is a web page, so records that count as \
-    delivered may not be stored; check the URL and credentials";
-/// The last failure of a standard stream whose records are dropped because nobody reads them.
-pub(crate) const CLOSED_PIPE: &str = "the reader has closed the pipe";
-
 /// A problem that needs attention. See [`Config::on_warning`](crate::Config::on_warning).
 ///
 /// A client checks for problems every second, and reports each cause at most once a minute. A close

@@ -25,6 +25,8 @@ pub(crate) struct BlockedQueue {
     /// Such as "the topic does not exist". Never contains secrets.
     pub cause: String,
     pub blocked_for: Duration,
+    /// Whether it waits only for the response of a leader that is still connected.
+    pub is_slow_leader: bool,
 }
 
 impl fmt::Display for BlockedQueue {
@@ -89,6 +91,7 @@ mod tests {
             partition: Some(partition),
             cause: "€".repeat(1_000),
             blocked_for: Duration::from_secs(partition.unsigned_abs().into()),
+            is_slow_leader: false,
         });
         let later = Moment(7).after(Duration::from_secs(5));
         let kept = BlockedQueues::new(queues.collect(), Moment(7)).at(later);

@@ -1,7 +1,11 @@
 //! The sender's view of its servers and its lag.
 
 use std::collections::BTreeMap;
+use std::fmt;
 use std::time::Duration;
+
+use crate::stats::OBSTACLES_MAX;
+use crate::stats::losses::Losses;
 
 /// The health of one server, best first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -39,18 +43,67 @@ impl Condition {
     }
 }
 
+/// What kind of event a [`ServerFailure`] describes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum FailureCause {
+    /// The server could not be reached, or the connection has failed.
+    Connection,
+    /// The server has answered a topic's request with an error.
+    ErrorResponse,
+    /// The server has answered records with a success status and a web page, which suggests that
+    /// the URL does not lead to a log endpoint.
+    WebPage,
+    /// Nobody reads the standard stream any longer.
+    ClosedPipe,
+}
+
+/// The latest failure of one server.
+#[derive(Clone, Debug)]
+pub(crate) struct ServerFailure {
+    pub address: String,
+    pub cause: FailureCause,
+    pub message: String,
+}
+
+impl fmt::Display for ServerFailure {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}: {}", self.address, self.message)
+    }
+}
+
 /// What the sender publishes beside [`SenderStats`](crate::stats::SenderStats), to which no field
 /// can be added.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Delivery {
     /// The condition of each server, by its address in the statistics.
     pub servers: BTreeMap<String, Condition>,
+    /// The servers whose latest failure is not one of the connection.
+    pub failures: Vec<ServerFailure>,
+    /// The reasons of `adopted_dropped`.
+    pub earlier_losses: Losses,
     pub is_on_standby: bool,
     /// How long the oldest pending record has been in the spool. `None` without a backlog.
     pub lag: Option<Duration>,
 }
 
 impl Delivery {
+    /// Returns the first server whose latest failure has this `cause`.
+    pub(crate) fn failure(&self, cause: FailureCause) -> Option<&ServerFailure> {
+        self.failures.iter().find(|failure| failure.cause == cause)
+    }
+
+    /// Lists the servers whose latest failure is an error response, each with that error.
+    pub(super) fn error_responses(&self) -> Option<String> {
+        let responses = self.failures.iter().filter(|it| it.cause == FailureCause::ErrorResponse);
+        let texts = responses.take(OBSTACLES_MAX).map(ServerFailure::to_string);
+        texts.reduce(|all, next| format!("{all}, {next}"))
+    }
+
+    pub(crate) fn web_page_warning(&self) -> Option<String> {
+        let ServerFailure { address, message, .. } = self.failure(FailureCause::WebPage)?;
+        Some(format!("{address}, {message}"))
+    }
+
     /// Returns when the oldest pending record entered the spool in Unix milliseconds, or 0.
     pub(crate) fn waiting_since_ms(&self, now_ms: u64) -> u64 {
         self.lag.map_or(0, |lag| now_ms.saturating_sub(lag.as_millis() as u64))

@@ -11,7 +11,7 @@
 //! * `silent`: The statistics are over 30 s old: the process is stopped or hung.
 //! * `offline`: No server is reachable, since the start or for 2 s.
 //!   * Warning: `outage`, if records wait.
-//! * `full`: The spool is at least 90 % full.
+//! * `full`: The spools that share the quota are at least 90 % full.
 //!   * Warning: `outage`, after 10 s.
 //! * `no_disk`: The spool fell back to memory after a disk error.
 //!   * Warning: `crash_safety`.
@@ -74,10 +74,11 @@ use std::time::Duration;
 use crate::primitives::ids::Moment;
 use crate::primitives::sort;
 use crate::primitives::vec_map::VecMap;
-use crate::primitives::warning::{CLOSED_PIPE, WarningKind};
+use crate::stats::advice::{self, LossAdvice};
 use crate::stats::blocked::BlockedQueue;
 use crate::stats::degradation::Degradation;
 use crate::stats::delivery::Delivery;
+use crate::stats::losses::{LossKind, LossReason, Losses};
 use crate::stats::onset::{GRACE, Onset};
 use crate::stats::problem::{Problem, ProblemKind};
 use crate::stats::{OBSTACLES_MAX, ReceiverStats, SenderStats, Snapshot};
@@ -93,6 +94,9 @@ const FULL_PERCENT: u128 = 90;
 /// The input of a health check.
 pub(crate) struct Observation<'a> {
     pub stats: &'a Snapshot,
+    pub losses: &'a Losses,
+    /// How much more the spool can take beside the others of its quota, if that is known.
+    pub room_bytes: Option<u64>,
     pub blocked: &'a [BlockedQueue],
     pub delivery: &'a Delivery,
     /// A sidecar's sources that cannot work, each with its cause.
@@ -115,7 +119,8 @@ pub(crate) struct HealthCheck {
     stalled: Onset,
     full: Onset,
     oldest: Oldest,
-    losses: RecentCounts,
+    losses: RecentCounts<LossKind>,
+    refusals: RecentCounts,
     degradation: Degradation,
 }
 
@@ -130,13 +135,19 @@ struct Oldest {
     retries: u64,
 }
 
-/// Tracks when each named counter last increased, to tell whether that was within [`LOSS_WINDOW`].
-#[derive(Debug, Default)]
-pub(crate) struct RecentCounts(VecMap<&'static str, (u64, Moment)>);
+/// Tracks when each counter last increased, to tell whether that was within [`LOSS_WINDOW`].
+#[derive(Debug)]
+pub(crate) struct RecentCounts<K = &'static str>(VecMap<K, (u64, Moment)>);
 
-impl RecentCounts {
-    pub(crate) fn has_risen(&mut self, name: &'static str, total: u64, now: Moment) -> bool {
-        let (known, risen_at) = self.0.get_or_insert(name, (0, now));
+impl<K> Default for RecentCounts<K> {
+    fn default() -> Self {
+        Self(VecMap::new())
+    }
+}
+
+impl<K: Ord> RecentCounts<K> {
+    pub(crate) fn has_risen(&mut self, key: K, total: u64, now: Moment) -> bool {
+        let (known, risen_at) = self.0.get_or_insert(key, (0, now));
         if total > *known {
             (*known, *risen_at) = (total, now);
         }
@@ -148,35 +159,29 @@ impl HealthCheck {
     /// Returns the current problems, most serious first. Call it about once a second.
     pub(crate) fn assess(&mut self, observed: &Observation<'_>, now: Moment) -> Vec<Problem> {
         let stats = observed.stats;
-        let mut problems = self.delivery(&stats.sender, observed.blocked, now);
+        let mut problems = self.delivery(observed, now);
         let degraded =
             self.degradation.assess(&stats.sender, observed.delivery, problems.is_empty(), now);
         if problems.iter().all(|problem| problem.kind != ProblemKind::Offline) {
             problems.extend(degraded.into_iter().map(|it| Problem::new(ProblemKind::Degraded, it)));
         }
-        problems.extend(self.spool_usage(stats, now));
-        for loss in losses(stats) {
-            if self.losses.has_risen(loss.reason, loss.total, now) {
-                problems.push(loss.problem(&stats.sender));
-            }
-        }
+
+        problems.extend(self.spool_usage(observed, now));
+        problems.extend(self.recent_losses(observed, now));
         let hazards = hazards(stats).into_iter().filter(|hazard| hazard.is_current);
         problems.extend(hazards.map(|hazard| Problem::new(hazard.kind, hazard.message)));
-        let web_page = stats.sender.web_page_warning();
+        let web_page = observed.delivery.web_page_warning();
         problems.extend(web_page.map(|message| Problem::new(ProblemKind::Errors, message)));
         let sources = observed.failed_sources.iter();
         problems.extend(sources.map(|message| Problem::new(ProblemKind::Source, message)));
+
         sort::by_key(&mut problems, |problem| problem.kind);
         problems
     }
 
     /// Why records are not being delivered. Only the most specific explanation is returned.
-    fn delivery(
-        &mut self,
-        sender: &SenderStats,
-        blocked: &[BlockedQueue],
-        now: Moment,
-    ) -> Vec<Problem> {
+    fn delivery(&mut self, observed: &Observation<'_>, now: Moment) -> Vec<Problem> {
+        let sender = &observed.stats.sender;
         let sent = sender.delivered + sender.unconfirmed + sender.adopted_delivered;
         if std::mem::replace(&mut self.sent, sent) != sent {
             self.has_connected = true;
@@ -196,12 +201,14 @@ impl HealthCheck {
         {
             return vec![Problem::delaying(ProblemKind::Offline, cause.clone(), delay)];
         }
-        let blocked = blocked.iter().filter(|queue| queue.blocked_for >= GRACE);
+        let blocked = observed.blocked.iter().filter(|queue| queue.blocked_for >= GRACE);
         let blocked: Vec<Problem> = blocked.map(Problem::blocked).collect();
         if !blocked.is_empty() {
             return blocked;
         }
-        let problem = match (retried_for, error_responses(sender), retried_for.max(stalled_for)) {
+
+        let errors = observed.delivery.error_responses();
+        let problem = match (retried_for, errors, retried_for.max(stalled_for)) {
             (Some(delay), Some(errors), _) if delay >= GRACE => {
                 Problem::delaying(ProblemKind::Errors, errors, delay)
             }
@@ -226,9 +233,39 @@ impl HealthCheck {
         (is_waiting && sender.retries > self.oldest.retries).then(|| now.since(self.oldest.since))
     }
 
-    fn spool_usage(&mut self, stats: &Snapshot, now: Moment) -> Option<Problem> {
-        let used = u128::from(stats.sender.stored_bytes) * 100;
-        let percent = used.checked_div(stats.spool_bytes_max.into()).unwrap_or(0);
+    fn recent_losses(&mut self, observed: &Observation<'_>, now: Moment) -> Vec<Problem> {
+        let Observation { stats, losses, delivery, .. } = *observed;
+        let advice = LossAdvice { stats, losses, delivery };
+
+        let mut problems = Vec::new();
+        for (kind, total) in losses.iter() {
+            let is_hazard = kind.reason == LossReason::RingTruncated;
+            if !is_hazard && self.losses.has_risen(kind, total, now) {
+                problems.push(advice.problem(kind, total));
+            }
+        }
+        for &(reason, total) in &stats.refused {
+            if self.refusals.has_risen(reason, total, now) {
+                let message = advice::describe_refusals(reason, total);
+                problems.push(Problem::new(ProblemKind::Losing, message));
+            }
+        }
+        problems
+    }
+
+    fn spool_usage(&mut self, observed: &Observation<'_>, now: Moment) -> Option<Problem> {
+        let quota_bytes = observed.stats.spool_bytes_max;
+        let backlog_bytes = observed.stats.sender.stored_bytes;
+        // The empty segments of healthy workers can take up a small quota too. So the other spools
+        // count only once this backlog has used half of the room that they leave.
+        let used_bytes = match observed.room_bytes {
+            Some(room) if backlog_bytes > room => {
+                backlog_bytes.max(quota_bytes.saturating_sub(room))
+            }
+            _ => backlog_bytes,
+        };
+
+        let percent = (u128::from(used_bytes) * 100).checked_div(quota_bytes.into()).unwrap_or(0);
         let delay = self.full.update(percent >= FULL_PERCENT, now)?;
         let message = format!(
             "the spool is {percent} % full; check the destination or raise spool.bytes_max"
@@ -240,101 +277,12 @@ impl HealthCheck {
 pub(super) const NO_ACKNOWLEDGEMENT: &str = "no acknowledgement from the destination";
 
 /// The known errors of discovery, credentials and servers.
-fn cause(sender: &SenderStats) -> Option<String> {
+pub(super) fn cause(sender: &SenderStats) -> Option<String> {
     let errors = sender
         .global_failures()
         .cloned()
         .chain(sender.failing_servers().map(ReceiverStats::failure));
-    join(errors)
-}
-
-/// Lists the servers whose latest failure is an error response to records, rather than a connection
-/// error, each with that error. Returns `None` if there are none.
-fn error_responses(sender: &SenderStats) -> Option<String> {
-    let servers = sender.receivers.iter();
-    join(
-        servers
-            .filter(|server| server.last_failure.starts_with("topic "))
-            .map(ReceiverStats::failure),
-    )
-}
-
-fn join(errors: impl Iterator<Item = String>) -> Option<String> {
     errors.take(OBSTACLES_MAX).reduce(|all, next| format!("{all}, {next}"))
-}
-
-pub(super) const ADOPTED_DROPPED: &str = "adopted_dropped";
-
-/// The records that were lost for one reason since the client started.
-pub(super) struct LossTotal {
-    /// `Dropped` or `Refused`.
-    pub kind: WarningKind,
-    pub reason: &'static str,
-    pub total: u64,
-}
-
-pub(super) fn losses(stats: &Snapshot) -> impl Iterator<Item = LossTotal> {
-    let others = [
-        ("damaged", stats.sender.damaged),
-        (ADOPTED_DROPPED, stats.sender.adopted_dropped),
-        ("lost_at_close", stats.lost_at_close),
-    ];
-    let dropped = others.into_iter().chain(stats.sender.dropped.iter().copied());
-    let dropped = dropped.map(|count| (WarningKind::Dropped, count));
-    let refused = stats.refused.iter().map(|count| (WarningKind::Refused, *count));
-    dropped.chain(refused).map(|(kind, (reason, total))| LossTotal { kind, reason, total })
-}
-
-impl LossTotal {
-    fn is_rejection(&self) -> bool {
-        self.kind == WarningKind::Dropped && matches!(self.reason, "rejected" | "too_large")
-    }
-
-    /// Returns a message that `count` records were lost for this reason, with advice. For rejected
-    /// records, it includes the server's latest error from `sender`.
-    pub(super) fn describe(&self, count: u64, sender: &SenderStats) -> String {
-        let Self { kind, reason, .. } = self;
-        let is_pipe_closed = sender.receivers.iter().any(|it| it.last_failure == CLOSED_PIPE);
-        if self.is_rejection() && is_pipe_closed {
-            return format!("{} {} ({reason}): {CLOSED_PIPE}", kind.name(), records(count));
-        }
-        let text = format!("{} {} ({reason}): {}", kind.name(), records(count), advice(reason));
-        match error_responses(sender).or_else(|| cause(sender)).filter(|_| self.is_rejection()) {
-            Some(error) => format!("{text}; last error: {error}"),
-            None => text,
-        }
-    }
-
-    fn problem(&self, sender: &SenderStats) -> Problem {
-        match error_responses(sender).filter(|_| self.is_rejection()) {
-            // The server's text comes first, because `top` cuts lines at the terminal's width.
-            Some(error) => {
-                let (records, reason) = (records(self.total), self.reason);
-                Problem::new(ProblemKind::Errors, format!("{error}; dropped {records} ({reason})"))
-            }
-            None => Problem::new(ProblemKind::Losing, self.describe(self.total, sender)),
-        }
-    }
-}
-
-fn advice(reason: &str) -> &'static str {
-    match reason {
-        "quota" | "in_doubt" | "spool_full" => "the spool is full; raise spool.bytes_max",
-        "rejected" | "too_large" => {
-            "the destination rejected them; see `logdrive spool --dead-letters`"
-        }
-        "damaged" | "unreadable" => "ring or spool files are damaged; check ring.dir and the disk",
-        ADOPTED_DROPPED => "records of an earlier run were rejected, evicted or damaged",
-        "lost_at_close" => "they were only in memory; check ring.dir and spool.dir",
-        "ring_full" => "the ring buffers are full; raise ring.bytes_max or set ring.full=block",
-        "record_too_large" => "raise record.bytes_max or set record.truncate=true",
-        "too_many_threads" => "raise ring.threads_max",
-        "closed" => "the client is closed",
-        "reentrant" => "they were logged from inside another log call",
-        "invalid" => "a call had an invalid argument or attribute name, or its formatter failed",
-        "starting" => "the client was still starting, or could not create its files or threads",
-        _ => "see the client's metrics",
-    }
 }
 
 /// A condition under which a crash or restart can lose records, such as a spool that is only in
@@ -387,7 +335,12 @@ pub(crate) fn records(count: u64) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::stats::delivery::Condition;
+    use crate::stats::delivery::{Condition, FailureCause, ServerFailure};
+
+    fn error_response() -> ServerFailure {
+        let message = "HTTP 429".to_owned();
+        ServerFailure { address: String::new(), cause: FailureCause::ErrorResponse, message }
+    }
 
     fn states(mut change: impl FnMut(u64, &mut Snapshot)) -> Vec<(u64, &'static str)> {
         states_with(|second, stats, _| change(second, stats))
@@ -407,6 +360,8 @@ mod tests {
             change(second, &mut stats, &mut delivery);
             let observed = Observation {
                 stats: &stats,
+                losses: &Losses::of(&stats),
+                room_bytes: None,
                 blocked: &[],
                 delivery: &delivery,
                 failed_sources: &[],
@@ -422,24 +377,25 @@ mod tests {
 
     #[test]
     fn a_moving_backlog_is_healthy_despite_old_errors_and_reconnects() {
-        let states = states(|second, Snapshot { sender, .. }| {
+        let states = states_with(|second, Snapshot { sender, .. }, delivery| {
             (sender.stored, sender.delivered, sender.retries) = (9, second + 1, second);
             sender.oldest_ms = second + 1;
             let server = &mut sender.receivers[0];
             (server.is_connected, server.failures) = (false, 1);
-            server.last_failure = "topic a: HTTP 429".to_owned();
+            server.last_failure = error_response().message;
+            delivery.failures = vec![error_response()];
         });
         assert_eq!(states, []);
     }
 
     #[test]
     fn error_responses_are_a_problem_until_the_backlog_moves() {
-        let states = states(|second, Snapshot { sender, .. }| {
+        let states = states_with(|second, Snapshot { sender, .. }, delivery| {
             let is_waiting = (10..50).contains(&second);
             (sender.stored, sender.oldest_ms) = (is_waiting.into(), is_waiting.into());
             // A single retry, as with a long Retry-After.
             sender.retries = (second >= 10).into();
-            sender.receivers[0].last_failure = "topic a: HTTP 429".to_owned();
+            delivery.failures = vec![error_response()];
         });
         assert_eq!(states, [(12, "errors"), (50, "ok")]);
     }
@@ -506,6 +462,20 @@ mod tests {
         let states =
             states(|second, stats| stats.refused = vec![("ring_full", second.min(20) / 10)]);
         assert_eq!(states, [(10, "losing"), (320, "ok")]);
+    }
+
+    #[test]
+    fn a_shared_quota_is_full_only_for_a_process_with_a_backlog() {
+        let is_full = |backlog_bytes, room_bytes| {
+            let mut stats = Snapshot { spool_bytes_max: 1_000, ..Snapshot::default() };
+            stats.sender.stored_bytes = backlog_bytes;
+            let counters = crate::stats::Counters::default();
+            let health = counters.assess(stats, Some(room_bytes), Moment(0));
+            health.problems.iter().any(|problem| problem.kind == ProblemKind::Full)
+        };
+        assert!(is_full(200, 100));
+        assert!(!is_full(200, 101));
+        assert!(!is_full(5, 50));
     }
 
     #[test]

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use crate::record::json::write_string;
 use crate::stats::StatValue;
 use crate::stats::delivery::Condition;
+use crate::stats::losses::{Losses, Scope};
 use crate::stats::problem::Problem;
 
 /// Returns named statistics as a JSON object.
@@ -33,6 +34,26 @@ pub(crate) fn problems_to_json(problems: &[Problem]) -> String {
     }
     out.push(b']');
     String::from_utf8_lossy(&out).into_owned()
+}
+
+/// Returns `losses` as a JSON object with the counts by reason for each scope.
+pub(crate) fn losses_to_json(losses: &Losses) -> String {
+    let scopes = Scope::ALL.into_iter().map(|scope| (scope.name(), scope));
+    let mut out = Vec::new();
+    write_members(&mut out, scopes, |out, scope| {
+        let in_scope = losses.iter().filter(|(kind, _)| kind.scope == scope);
+        let counts = in_scope.map(|(kind, records)| (kind.reason.name(), records));
+        write_members(out, counts, |out, records| write_number(out, &records));
+    });
+    String::from_utf8_lossy(&out).into_owned()
+}
+
+/// Reads `lost_at_close` from a statistics file, without a JSON parser, which the library may lack.
+/// No string can contain the pattern, because its quotes would be escaped.
+pub(crate) fn lost_at_close(file: &str) -> Option<u64> {
+    let (_, rest) = file.split_once("\"lost_at_close\":")?;
+    let (digits, _) = rest.split_once([',', '}'])?;
+    digits.parse().ok()
 }
 
 /// Returns the condition of each server as a JSON object.

@@ -11,14 +11,15 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use crate::primitives::ids::Moment;
 use crate::primitives::vec_map::VecMap;
-use crate::primitives::warning::WEB_PAGE_WARNING;
 use crate::stats::blocked::{BlockedQueue, BlockedQueues, SenderSnapshot};
 use crate::stats::delivery::Delivery;
 use crate::stats::health::{HealthCheck, Observation};
+use crate::stats::losses::{Losses, Scope};
 use crate::stats::problem::Problem;
 use crate::stats::records::RecordCounts;
 use crate::sys::sync::mutex::Mutex;
 
+mod advice;
 pub(crate) mod blocked;
 mod degradation;
 pub(crate) mod delivery;
@@ -26,6 +27,7 @@ pub(crate) mod health;
 #[cfg(feature = "cli")]
 mod inputs;
 pub(crate) mod json;
+pub(crate) mod losses;
 pub(crate) mod monitor;
 mod onset;
 pub(crate) mod problem;
@@ -77,9 +79,7 @@ pub struct BatchCounters {
     /// The part of `adopted_refused` that the dead processes had not yet reported when they ended.
     pub adopted_unreported: Counter,
     /// Records of orphans that were evicted while the client opened.
-    pub(crate) evicted_at_open: Counter,
-    /// Records of orphans whose files were corrupt or missing.
-    pub(crate) adopted_damaged: Counter,
+    pub(crate) evicted_at_open: Mutex<Losses>,
     /// Attempts to recover an orphan that failed and are repeated later.
     pub recovery_failures: Counter,
     /// Orphaned spools that the last scan skipped because they were written for another
@@ -229,14 +229,6 @@ pub struct SenderStats {
 }
 
 impl SenderStats {
-    /// Returns a warning if a server answered records with a success status and a web page, which
-    /// suggests that the URL does not lead to a log endpoint.
-    pub(crate) fn web_page_warning(&self) -> Option<String> {
-        let server =
-            self.receivers.iter().find(|it| it.last_failure.ends_with(WEB_PAGE_WARNING))?;
-        Some(format!("{}, {}", server.address, server.last_failure))
-    }
-
     /// Describes why delivery is stalled: discovery and credential errors, then `ADDRESS (REASON)`
     /// for failing servers. Empty if no error is known.
     #[doc(alias = "obstacles")]
@@ -354,30 +346,37 @@ impl Counters {
         self.notices.lock().insert(notice, message);
     }
 
-    /// Runs the client's health check on `stats`.
-    pub(crate) fn assess(&self, stats: Snapshot, now: Moment) -> Health {
+    /// Runs the client's health check on `stats`. `room_bytes` is how much more the spool can take,
+    /// if that is known.
+    pub(crate) fn assess(&self, stats: Snapshot, room_bytes: Option<u64>, now: Moment) -> Health {
         let blocked = self.blocked(now);
         let failed_sources = self.failed_sources.lock().clone();
         let (mut delivery, taken_at) = self.delivery.lock().clone();
         delivery.lag = delivery.lag.map(|lag| lag.saturating_add(now.since(taken_at)));
+        // The sender publishes `delivery` first, so it has a reason for each loss in `stats`.
+        let losses = Losses::with_reasons(&stats, &delivery.earlier_losses);
+
         let observed = Observation {
             stats: &stats,
+            losses: &losses,
+            room_bytes,
             blocked: &blocked,
             delivery: &delivery,
             failed_sources: &failed_sources,
         };
         let problems = self.health_check.lock().assess(&observed, now);
+
         let notices = self.notices.lock().clone();
         let adopted_unreported = self.batch.adopted_unreported.value();
         let recovery_failures = self.batch.recovery_failures.value();
         Health {
             stats,
+            losses,
             blocked,
             delivery,
             problems,
             notices,
             adopted_unreported,
-            adopted_damaged: self.batch.adopted_damaged.value(),
             recovery_failures,
             unrecorded: 0,
         }
@@ -397,6 +396,7 @@ pub(crate) enum Notice {
 #[derive(Debug, Default)]
 pub(crate) struct Health {
     pub stats: Snapshot,
+    pub losses: Losses,
     /// The queues that cannot be delivered, including those that have not been blocked for long
     /// enough to count as a problem.
     pub blocked: Vec<BlockedQueue>,
@@ -406,8 +406,6 @@ pub(crate) struct Health {
     /// Log calls that were refused in dead processes whose spools this client adopted, and that
     /// those processes had not yet reported.
     pub adopted_unreported: u64,
-    /// The part of `adopted_dropped` that was damaged. It has a warning of its own.
-    pub adopted_damaged: u64,
     /// Failed attempts to recover an orphan.
     pub recovery_failures: u64,
     /// Log calls that the flight recorder skipped, because the record was too large or the thread
@@ -442,7 +440,7 @@ impl Health {
 /// ```
 /// # let log = logdrive::Client::for_tests()?;
 /// let stats = log.stats();
-/// assert_eq!(stats.dropped_total() + stats.refused_total(), 0);
+/// assert_eq!(stats.lost_total() + stats.refused_total(), 0);
 /// println!("{}", stats.to_json());
 /// # Ok::<(), logdrive::Error>(())
 /// ```
@@ -486,7 +484,7 @@ pub struct Snapshot {
     /// saved as `arena.damaged`.
     pub spool_damages: u64,
     /// Rejected records that could not be saved as dead letters, because of
-    /// `dead_letters.bytes_max` or a write error.
+    /// `dead_letters.bytes_max` or a write error, or because the server has not named them.
     pub dead_letters_lost: u64,
     /// Capacity of the arena in bytes. By default, only the part in use is allocated.
     pub arena_bytes: u64,
@@ -525,7 +523,15 @@ impl Snapshot {
         self.refused.iter().map(|(_, count)| count).sum()
     }
 
-    /// Records dropped after they were accepted, over all reasons.
+    /// Accepted records that will never be delivered, including those that earlier runs have left.
+    ///
+    /// This is the sum of `dropped`, `damaged`, `lost_at_close` and `adopted_dropped`. The unknown
+    /// content of a truncated ring file counts as one record. Refused calls are not included.
+    pub fn lost_total(&self) -> u64 {
+        Losses::of(self).total()
+    }
+
+    /// The part of [`Snapshot::lost_total`] that is in [`SenderStats::dropped`].
     pub fn dropped_total(&self) -> u64 {
         self.sender.dropped.iter().map(|(_, count)| count).sum()
     }
@@ -620,6 +626,7 @@ impl Snapshot {
             arena_is_lost, place_is_passing, spool_store, spool_bytes_max, spool_memory_mode,
             spool_memory_entries, spool_memory_bytes, spool_segments_rehomed, lost_at_close
         } without sender));
+        figures.push(("lost_total", StatValue::Number(self.lost_total())));
         figures.extend(members!(&self.sender, SenderStats {
             delivered, unconfirmed, dropped, damaged, stored, stored_bytes, oldest_ms,
             adopted_delivered, adopted_dropped, adoption_done, adopted_stored, adopted_slots,
@@ -646,17 +653,24 @@ impl ReceiverStats {
 }
 
 impl fmt::Display for Snapshot {
+    /// Writes the main counts. Its `dropped` is [`Snapshot::lost_total`].
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let sender = &self.sender;
+        let losses = Losses::of(self);
         write!(
             f,
             "accepted {}, delivered {}, waiting {}, dropped {}, refused {}",
             self.accepted,
             sender.delivered,
             sender.stored,
-            self.dropped_total(),
+            losses.total(),
             self.refused_total()
-        )
+        )?;
+
+        match losses.in_scope(Scope::EarlierRun) {
+            0 => Ok(()),
+            records => write!(f, "; earlier runs had left {records} of the dropped records"),
+        }
     }
 }
 

@@ -7,8 +7,10 @@ use std::time::Duration;
 use crate::primitives::ids::Moment;
 use crate::primitives::vec_map::VecMap;
 use crate::primitives::warning::{REBOOT_ERASES, Warning, WarningKind};
+use crate::stats::advice::{self, LossAdvice};
 use crate::stats::blocked::{BLOCKED_QUEUES_MAX, BlockedQueue};
 use crate::stats::health::{self, records};
+use crate::stats::losses::{LossKind, LossReason, Scope};
 use crate::stats::onset::Onset;
 use crate::stats::problem::{Problem, ProblemKind};
 use crate::stats::{Health, Notice};
@@ -33,13 +35,27 @@ pub(crate) enum Check {
     },
 }
 
+/// What a warning is about. Each subject has its own rate limit.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Subject {
+    Loss(LossKind),
+    Refusal(&'static str),
+    Hazard(&'static str),
+    EarlierRefusals,
+    WebPage,
+    Unrecorded,
+    Recovery,
+    Undelivered,
+    Outage,
+    Degraded,
+}
+
 #[derive(Default)]
 pub(crate) struct Monitor {
     /// What follows the number of waiting records in a warning.
     risk: &'static str,
-    /// For each cause of a warning: when the last warning was issued, and the value of the cause's
-    /// counter at that time.
-    reported: VecMap<&'static str, (Moment, u64)>,
+    /// For each subject: when the last warning was issued, and the value of its counter then.
+    reported: VecMap<Subject, (Moment, u64)>,
     /// The topics for which a warning about blocked delivery was issued, at most
     /// [`BLOCKED_QUEUES_MAX`].
     topics: VecMap<String, WarnedTopic>,
@@ -66,8 +82,8 @@ impl Monitor {
             Check::Final { .. } => Vec::new(),
         };
         let mut warn = |kind, count, message| warnings.push(Warning { kind, count, message });
-        if let Some(message) = stats.sender.web_page_warning()
-            && self.reported.insert("web_page", (now, 0)).is_none()
+        if let Some(message) = health.delivery.web_page_warning()
+            && self.reported.insert(Subject::WebPage, (now, 0)).is_none()
         {
             warn(WarningKind::Configuration, 0, message);
         }
@@ -78,29 +94,12 @@ impl Monitor {
             }
         }
         for hazard in health::hazards(stats) {
-            if self.take_unreported(hazard.message, hazard.total, now, check) > 0 {
+            if self.take_unreported(Subject::Hazard(hazard.message), hazard.total, now, check) > 0 {
                 warn(WarningKind::CrashSafety, 0, hazard.message.to_owned());
             }
         }
-        for mut loss in health::losses(stats) {
-            if loss.reason == health::ADOPTED_DROPPED {
-                loss.total = loss.total.saturating_sub(health.adopted_damaged);
-            }
-            let count = self.take_unreported(loss.reason, loss.total, now, check);
-            if count > 0 {
-                warn(loss.kind, count, loss.describe(count, &stats.sender));
-            }
-        }
-        let count = self.take_unreported("adopted_refused", health.adopted_unreported, now, check);
-        if count > 0 {
-            let message = format!(
-                "an earlier process refused {} just before it ended; `logdrive verify` or the loss \
-                 reports in the log stream show the reasons",
-                records(count)
-            );
-            warn(WarningKind::Refused, count, message);
-        }
-        let count = self.take_unreported("unrecorded", health.unrecorded, now, check);
+        self.check_losses(health, now, check, &mut warn);
+        let count = self.take_unreported(Subject::Unrecorded, health.unrecorded, now, check);
         if count > 0 {
             let message = format!(
                 "the flight recorder skipped {}: they exceed 16 KB, or their threads have no \
@@ -109,13 +108,13 @@ impl Monitor {
             );
             warn(WarningKind::Configuration, count, message);
         }
-        if self.take_unreported("recovery", health.recovery_failures, now, check) > 0 {
+        if self.take_unreported(Subject::Recovery, health.recovery_failures, now, check) > 0 {
             warn(WarningKind::Undelivered, 0, UNRECOVERED.to_owned());
         }
         let stored = stats.sender.stored;
         if check == (Check::Final { has_backlog: true })
             && stored > 0
-            && self.reported.insert("undelivered", (now, 0)).is_none()
+            && self.reported.insert(Subject::Undelivered, (now, 0)).is_none()
         {
             let cause = health.obstacles().unwrap_or_else(|| health::NO_ACKNOWLEDGEMENT.to_owned());
             let lost = match stats.spool_memory_mode {
@@ -126,6 +125,42 @@ impl Monitor {
             warn(WarningKind::Undelivered, stored, message);
         }
         warnings
+    }
+
+    /// Passes the due warnings about lost and refused records to `warn`.
+    fn check_losses(
+        &mut self,
+        health: &Health,
+        now: Moment,
+        check: Check,
+        mut warn: impl FnMut(WarningKind, u64, String),
+    ) {
+        let Health { stats, losses, delivery, .. } = health;
+        let advice = LossAdvice { stats, losses, delivery };
+        for (kind, total) in losses.iter().filter(|(kind, _)| !has_own_warning(*kind)) {
+            let count = self.take_unreported(Subject::Loss(kind), total, now, check);
+            if count > 0 {
+                warn(WarningKind::Dropped, count, advice.describe(kind, count));
+            }
+        }
+
+        for &(reason, total) in &stats.refused {
+            let count = self.take_unreported(Subject::Refusal(reason), total, now, check);
+            if count > 0 {
+                warn(WarningKind::Refused, count, advice::describe_refusals(reason, count));
+            }
+        }
+
+        let total = health.adopted_unreported;
+        let count = self.take_unreported(Subject::EarlierRefusals, total, now, check);
+        if count > 0 {
+            let message = format!(
+                "an earlier process refused {} just before it ended; `logdrive verify` or the loss \
+                 reports in the log stream show the reasons",
+                records(count)
+            );
+            warn(WarningKind::Refused, count, message);
+        }
     }
 
     /// Returns the due warnings about delayed or degraded delivery, and about topics that have
@@ -142,9 +177,9 @@ impl Monitor {
         // A full spool is the consequence if there is another problem.
         let general = lasting().min_by_key(|problem| problem.kind == ProblemKind::Full);
         if let Some(Problem { kind, message, queue: None, .. }) = general
-            && self.is_due("outage", now)
+            && self.is_due(Subject::Outage, now)
         {
-            self.reported.insert("outage", (now, 0));
+            self.reported.insert(Subject::Outage, (now, 0));
             let verdict = if *kind == ProblemKind::Full { "keep up" } else { "deliver" };
             messages.push(format!("cannot {verdict}: {message}"));
         }
@@ -162,10 +197,10 @@ impl Monitor {
         let degraded = health.problems.iter().filter(|it| it.kind == ProblemKind::Degraded);
         let causes = Vec::from_iter(degraded.map(|problem| problem.message.as_str()));
         let lasted = self.degraded.update(!causes.is_empty(), now)?;
-        if lasted < DELAY_MIN || !self.is_due("degraded", now) {
+        if lasted < DELAY_MIN || !self.is_due(Subject::Degraded, now) {
             return None;
         }
-        self.reported.insert("degraded", (now, 0));
+        self.reported.insert(Subject::Degraded, (now, 0));
         let message = format!("delivery is degraded: {}", causes.join("; "));
         Some(Warning { kind: WarningKind::Degraded, count: 0, message })
     }
@@ -211,20 +246,30 @@ impl Monitor {
         warnings
     }
 
-    /// Returns how much the counter `total` has increased since the last warning about `cause`, and
-    /// marks that amount as reported. In a periodic check, returns 0 if that warning is less than
-    /// `INTERVAL` old.
-    fn take_unreported(&mut self, cause: &'static str, total: u64, now: Moment, at: Check) -> u64 {
-        let count = total.saturating_sub(self.reported.get(cause).map_or(0, |it| it.1));
-        if count == 0 || (at == Check::Periodic && !self.is_due(cause, now)) {
+    /// Returns how much the counter `total` has increased since the last warning about `subject`,
+    /// and marks that amount as reported. In a periodic check, returns 0 if that warning is less
+    /// than `INTERVAL` old.
+    fn take_unreported(&mut self, subject: Subject, total: u64, now: Moment, at: Check) -> u64 {
+        let count = total.saturating_sub(self.reported.get(&subject).map_or(0, |it| it.1));
+        if count == 0 || (at == Check::Periodic && !self.is_due(subject, now)) {
             return 0;
         }
-        self.reported.insert(cause, (now, total));
+        self.reported.insert(subject, (now, total));
         count
     }
 
-    fn is_due(&self, cause: &str, now: Moment) -> bool {
-        self.reported.get(cause).is_none_or(|(at, _)| now.since(*at) >= INTERVAL)
+    fn is_due(&self, subject: Subject, now: Moment) -> bool {
+        self.reported.get(&subject).is_none_or(|(at, _)| now.since(*at) >= INTERVAL)
+    }
+}
+
+/// A truncated ring file is a hazard. Recovery warns of a damaged backlog itself, because it can
+/// tell a reboot from corruption.
+fn has_own_warning(kind: LossKind) -> bool {
+    match kind.reason {
+        LossReason::RingTruncated => true,
+        LossReason::Damaged | LossReason::AtClose => kind.scope == Scope::EarlierRun,
+        LossReason::Dropped(_) | LossReason::Unknown => false,
     }
 }
 
@@ -254,7 +299,7 @@ mod tests {
                 delivery: Default::default(),
                 taken_at: now,
             });
-            self.monitor.check(&self.counters.assess(self.stats.clone(), now), now, check)
+            self.monitor.check(&self.counters.assess(self.stats.clone(), None, now), now, check)
         }
 
         fn kinds(&mut self, second: u64, check: Check) -> Vec<(&'static str, u64)> {
@@ -277,7 +322,13 @@ mod tests {
 
     fn queue(topic: &str, partition: Option<i32>, seconds: u64) -> BlockedQueue {
         let (topic, cause) = (topic.to_owned(), "no leader".to_owned());
-        BlockedQueue { topic, partition, cause, blocked_for: Duration::from_secs(seconds) }
+        BlockedQueue {
+            topic,
+            partition,
+            cause,
+            blocked_for: Duration::from_secs(seconds),
+            is_slow_leader: false,
+        }
     }
 
     #[test]

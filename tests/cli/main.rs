@@ -18,6 +18,7 @@ mod health;
 mod kafka;
 mod live_readers;
 mod local_outputs;
+mod losses;
 mod messages;
 mod monitoring;
 mod periods;

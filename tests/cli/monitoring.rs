@@ -15,7 +15,7 @@ use crate::support::test_env::TestEnv;
 use crate::support::{ReceiverProcess, http_get, logdrive, reserved_address, wait};
 
 /// A process that logs its standard input; killed when dropped.
-struct Program(Child);
+pub(crate) struct Program(Child);
 
 impl Program {
     fn start(env: &TestEnv, receiver: SocketAddr, options: &str) -> Self {
@@ -60,7 +60,7 @@ fn expect_on_top(env: &TestEnv, expected: &[&str]) -> Value {
 }
 
 /// Starts `logdrive metrics`, and returns its address and process.
-fn exporter(env: &TestEnv) -> (SocketAddr, Program) {
+pub(crate) fn exporter(env: &TestEnv) -> (SocketAddr, Program) {
     let (listen, rings) = (reserved_address(), env.ring_dir());
     let mut command = Command::new(env!("CARGO_BIN_EXE_logdrive"));
     command.args(["metrics", "--listen", &listen.to_string(), "--dir", path(&rings)]);
@@ -75,7 +75,7 @@ fn metrics(env: &TestEnv) -> String {
 }
 
 /// Waits until `logdrive metrics` has all these lines.
-fn expect_metrics(env: &TestEnv, lines: &[&str]) {
+pub(crate) fn expect_metrics(env: &TestEnv, lines: &[&str]) {
     wait::until(&format!("{lines:?}"), || {
         let seen = metrics(env);
         lines.iter().all(|line| seen.lines().any(|one| one == *line))

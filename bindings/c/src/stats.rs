@@ -49,6 +49,9 @@ pub struct Stats {
     pub panics: u64,
     /// Events that were discarded because the callback was too slow or the client was closed.
     pub events_lost: u64,
+    /// All accepted records that were lost: dropped, damaged, lost at close, or left by an earlier
+    /// run and then lost. A truncated ring file counts as one.
+    pub lost_total: u64,
 }
 
 impl Stats {
@@ -73,6 +76,7 @@ impl Stats {
             receivers_connected: connected as u64,
             panics: snapshot.panics + guard::caught(),
             events_lost: snapshot.events_lost,
+            lost_total: snapshot.lost_total(),
         }
     }
 }
@@ -144,4 +148,20 @@ pub unsafe extern "C" fn logdrive_get_stats_json(
         target.put(&json);
         Ok(())
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_total_includes_the_losses_that_no_other_member_has() {
+        let mut snapshot = Snapshot { lost_at_close: 1, ..Snapshot::default() };
+        snapshot.sender.adopted_dropped = 2;
+        snapshot.sender.damaged = 4;
+
+        let stats = Stats::new(&snapshot);
+
+        assert_eq!([stats.lost_total, stats.damaged, stats.dropped], [7, 4, 0]);
+    }
 }

@@ -148,6 +148,7 @@ def test_a_handlers_flush_does_not_hide_a_loss_from_the_application(rejecting):
         assert log.info("poison") and log.info("fine")
         logdrive.Handler(log, flush_timeout=PATIENCE_SECONDS).flush()
         assert log.stats()["dropped"] == {"rejected": 1}
+        assert log.stats()["lost_total"] == 1
         assert log.flush(PATIENCE_SECONDS) is False
 
 

@@ -20,6 +20,7 @@ use crate::pipeline::shared::{prepare, space};
 use crate::primitives::clock::Clock;
 use crate::primitives::ids::InstanceId;
 use crate::stats::BatchCounters;
+use crate::stats::losses::Scope;
 use crate::storage::slots::{self, Location, Scan, SlotDirs};
 use crate::storage::spool;
 use crate::sys::fs::file::FileSystem;
@@ -225,7 +226,8 @@ impl Reclaimer<'_> {
         let losses = sender::evict_orphan(&mut source, bytes);
         for loss in &losses {
             journal.add(loss);
-            self.counters.evicted_at_open.add(loss.count());
+            let mut evicted = self.counters.evicted_at_open.lock();
+            evicted.add(Scope::EarlierRun, loss.cause.into(), loss.count());
         }
         if !losses.is_empty() {
             // The spool has the count, and the newest ranges.

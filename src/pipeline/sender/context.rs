@@ -27,6 +27,7 @@ use crate::primitives::names::STYLE_HEADER;
 use crate::primitives::vec_map::VecMap;
 use crate::record::json::Style;
 use crate::stats::Notice;
+use crate::stats::delivery::FailureCause;
 use crate::storage::spool::send_log::EntryId;
 use crate::storage::spool::{DropReason, Resolution};
 
@@ -357,21 +358,25 @@ impl SenderContext {
         {
             reason += &format!("; the record has {bytes} bytes");
         }
-        self.report_error(lane, &batch.selection.queue.topic, &reason, !is_routine);
+
+        let topic = &batch.selection.queue.topic;
+        let is_page = matches!(answer, Answer::WebPage);
+        let cause = if is_page { FailureCause::WebPage } else { FailureCause::ErrorResponse };
+        self.pool.record_response(lane, cause, topic, &reason);
+        if !is_routine {
+            self.emit_error(lane, topic, reason);
+        }
     }
 
-    /// Records an error in the server's statistics, and emits an event if `is_notable` is set.
-    pub(super) fn report_error(
-        &mut self,
-        lane: LaneId,
-        topic: &str,
-        reason: &str,
-        is_notable: bool,
-    ) {
-        self.pool.record_failure(lane, format!("topic {topic}: {reason}"));
-        if is_notable && let Some(connection) = self.pool.connection(lane) {
+    /// Records an error response in the server's statistics, and emits an event.
+    pub(super) fn report_error(&mut self, lane: LaneId, topic: &str, reason: &str) {
+        self.pool.record_response(lane, FailureCause::ErrorResponse, topic, reason);
+        self.emit_error(lane, topic, reason.to_owned());
+    }
+
+    fn emit_error(&mut self, lane: LaneId, topic: &str, reason: String) {
+        if let Some(connection) = self.pool.connection(lane) {
             let address = self.pool.label(connection.target);
-            let reason = reason.to_owned();
             self.errors.insert(topic.to_owned(), ServerError { address, reason });
         }
     }

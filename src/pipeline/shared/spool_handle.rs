@@ -6,6 +6,7 @@ use thiserror::Error;
 
 use crate::primitives::loss::{Cause, DropReason, Loss};
 use crate::primitives::lost_total::LostTotal;
+use crate::stats;
 use crate::storage::slots::Slot;
 use crate::storage::spool;
 
@@ -44,6 +45,12 @@ impl SpoolHandle {
         let counts = dropped.into_iter().chain([(Cause::Damaged, damaged)]);
         let lost = |(cause, total)| LostTotal { instance, cause, total, end: totals.records };
         counts.map(lost).collect()
+    }
+
+    /// Returns how many records the owner of an adopted spool has counted as lost at its close.
+    pub(crate) fn lost_at_close(&self) -> u64 {
+        let text = self.slot.read_stats().unwrap_or_default();
+        stats::json::lost_at_close(&text).unwrap_or(0)
     }
 
     /// Removes the spool and its slot if all of its records are delivered or counted as lost, and

@@ -11,7 +11,7 @@ use crate::pipeline::recovery::wait;
 use crate::pipeline::sender::Sender;
 use crate::pipeline::shared::own_end;
 use crate::pipeline::shared::spool_handle::SpoolHandle;
-use crate::pipeline::telemetry::Telemetry;
+use crate::pipeline::telemetry::{StatsPublisher, Telemetry};
 use crate::pipeline::threads::{BatcherThread, StoppingThread};
 use crate::stats::monitor::Check;
 use crate::storage::spool;
@@ -42,6 +42,20 @@ struct Stopped {
     own: SpoolHandle,
     /// Whether the slot must stay for unreported losses or untold ends.
     must_stay: bool,
+    publisher: StatsPublisher,
+}
+
+impl Stopped {
+    /// Removes the slot or leaves it to the next run. Returns whether it is drained.
+    fn close(mut self, telemetry: &Telemetry) -> bool {
+        let is_drained = remove_drained(self.own, self.must_stay);
+
+        // Only the attempt to save the spool has shown what was lost with its memory.
+        if !is_drained && telemetry.read().lost_at_close > 0 {
+            self.publisher.write(None);
+        }
+        is_drained
+    }
 }
 
 impl Stopping {
@@ -92,8 +106,7 @@ impl Stopping {
         }
         let mut is_complete = true;
         for (telemetry, is_resolved, own) in ended {
-            let remove = |it: Stopped| remove_drained(it.own, it.must_stay);
-            let is_resolved = own.is_some_and(remove) && is_resolved;
+            let is_resolved = own.is_some_and(|it| it.close(&telemetry)) && is_resolved;
             telemetry.shared.flush_tracker.close(is_resolved);
             telemetry.warn(Check::Final { has_backlog: true });
             is_complete &= is_resolved;
@@ -206,7 +219,7 @@ impl StoppingDestination {
         if let Some(marker_writer) = marker_writer {
             marker_writer.on_close(&mut own.slot, must_stay, has_records);
         }
-        Some(Stopped { own, must_stay })
+        Some(Stopped { own, must_stay, publisher })
     }
 }
 

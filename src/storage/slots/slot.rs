@@ -20,7 +20,7 @@ use crate::storage::slots::files::{
     overwrite, read_positions, write_destination, write_positions,
 };
 use crate::storage::slots::notes::{Notes, names, write_slot_file};
-use crate::storage::slots::{SlotError, loss_files};
+use crate::storage::slots::{SlotError, StatsFileReader, loss_files};
 use crate::sys::faults::{Point, crash_point};
 use crate::sys::fs::file;
 use crate::sys::fs::file::remove_if_exists;
@@ -192,6 +192,11 @@ impl Slot {
     /// Returns the application directory, `<spool root>/<name>`.
     pub(crate) fn application_dir(&self) -> &Path {
         application_dir(&self.spool_dir)
+    }
+
+    /// Returns the statistics that the slot's creator has published last.
+    pub(crate) fn read_stats(&self) -> Option<String> {
+        StatsFileReader::open(&self.ring_dir, self.instance()).ok()?.read()
     }
 
     pub(crate) fn spool_dir(&self) -> &Path {

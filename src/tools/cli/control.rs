@@ -5,8 +5,6 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use serde_json::Value;
-
 use crate::primitives::names;
 use crate::record::directives::Threshold;
 use crate::storage::slots::control;
@@ -16,6 +14,7 @@ use crate::sys::fs::file;
 use crate::sys::time::uptime;
 use crate::tools::cli::level_filters::FoundFilter;
 use crate::tools::cli::processes::{Process, Processes, State};
+use crate::tools::cli::published::{Control, ControlStatus};
 use crate::tools::cli::{level_filters, processes};
 
 /// How long to wait for processes to confirm a request. They read the control file once a second.
@@ -52,8 +51,22 @@ pub(crate) enum Answer {
 pub(crate) struct Response {
     pub pid: Option<u32>,
     pub answer: Answer,
-    /// See [`Process::control`].
-    pub control: Value,
+    /// Empty unless the process follows its control file.
+    pub control: ControlStatus,
+    follows_control: bool,
+}
+
+impl Response {
+    fn new(pid: Option<u32>, answer: Answer, control: Option<Control>) -> Self {
+        match control {
+            Some(Control::On(status)) => {
+                Self { pid, answer, control: *status, follows_control: true }
+            }
+            Some(Control::Off(_)) | None => {
+                Self { pid, answer, control: ControlStatus::default(), follows_control: false }
+            }
+        }
+    }
 }
 
 /// What a command waits for.
@@ -151,7 +164,7 @@ impl Application {
                 Answer::Armed => expected.lowest.is_some() && waited < IDLE_TIMEOUT,
                 Answer::Idle(_) => expected.lowest.is_some() || waited < IDLE_TIMEOUT,
                 // An error may refer to the previous control file.
-                Answer::Refused(_) | Answer::Missing => response.control.is_object(),
+                Answer::Refused(_) | Answer::Missing => response.follows_control,
             };
             let is_done = !responses.iter().any(is_open) && (expected.is_final)(&responses);
             // The last round finds the children that were forked before their parent had the
@@ -174,10 +187,7 @@ impl Application {
     fn lower_filters(&mut self, running: &[Process], lowest: Option<Threshold>) {
         let Some(lowest) = lowest else { return };
         for filter in &mut self.filters {
-            if !running
-                .iter()
-                .any(|process| is_same(process, filter) && !process.snapshot.is_null())
-            {
+            if !running.iter().any(|process| is_same(process, filter) && process.has_published) {
                 filter.lower(lowest);
             }
         }
@@ -190,15 +200,15 @@ impl Application {
                 || responses.iter().any(|it: &Response| it.pid == Some(filter.pid));
             if !is_listed {
                 let answer = idle_answer(Some(filter));
-                responses.push(Response { pid: Some(filter.pid), answer, control: Value::Null });
+                responses.push(Response::new(Some(filter.pid), answer, None));
             }
         }
         for process in running {
-            let answer = match process.snapshot {
-                Value::Null => idle_answer(self.filters.iter().find(|it| is_same(&process, it))),
-                _ => answer(&process, expected),
+            let answer = match process.has_published {
+                false => idle_answer(self.filters.iter().find(|it| is_same(&process, it))),
+                true => answer(&process, expected),
             };
-            responses.push(Response { pid: process.pid, answer, control: process.control });
+            responses.push(Response::new(process.pid, answer, process.control));
         }
         responses.sort_by_key(|response| response.pid);
         responses
@@ -254,16 +264,18 @@ fn idle_answer(filter: Option<&FoundFilter>) -> Answer {
 }
 
 fn answer(process: &Process, expected: &Expectation<'_>) -> Answer {
-    let control = &process.control;
-    let applied = control["applied"].as_array().into_iter().flatten();
-    let applied = Vec::from_iter(applied.filter_map(Value::as_str));
-    match (control, control["error"].as_str()) {
-        (Value::Null, _) => Answer::Refused("its version of logdrive is too old".to_owned()),
-        (Value::Bool(false), _) => Answer::Refused("it has control=off".to_owned()),
-        (_, Some(error)) => Answer::Refused(error.to_owned()),
-        _ if (expected.is_confirmed)(process.root.as_deref(), &applied) => Answer::Confirmed,
-        _ => Answer::Missing,
+    let status = match &process.control {
+        None => return Answer::Refused("its version of logdrive is too old".to_owned()),
+        Some(Control::Off(_)) => return Answer::Refused("it has control=off".to_owned()),
+        Some(Control::On(status)) => status,
+    };
+    if let Some(error) = &status.error {
+        return Answer::Refused(error.clone());
     }
+
+    let applied = Vec::from_iter(status.applied.iter().map(String::as_str));
+    let is_confirmed = (expected.is_confirmed)(process.root.as_deref(), &applied);
+    if is_confirmed { Answer::Confirmed } else { Answer::Missing }
 }
 
 fn active_requests(dir: &Path, owner: u32) -> io::Result<Vec<Request>> {

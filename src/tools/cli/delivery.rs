@@ -12,6 +12,8 @@ use std::time::Duration;
 
 use crate::primitives::clock::Clock;
 use crate::primitives::ids::Moment;
+use crate::stats::delivery::FailureCause;
+use crate::stats::losses::Losses;
 use crate::tools::stdio;
 use crate::{Client, Code, config};
 use signal_hook::consts::{SIGINT, SIGTERM};
@@ -169,10 +171,7 @@ impl Delivery {
     /// Returns whether the output is standard output or standard error, and the reader has closed
     /// the pipe (`EPIPE`). Retrying cannot help then.
     pub(crate) fn is_pipe_closed(&self) -> bool {
-        let broken_pipe = io::Error::from_raw_os_error(libc::EPIPE).to_string();
-        self.client.stats().sender.receivers.iter().any(|it| {
-            matches!(it.address.as_str(), "stdout" | "stderr") && it.last_failure == broken_pipe
-        })
+        self.client.main_health().delivery.failure(FailureCause::ClosedPipe).is_some()
     }
 
     /// The time since `waiting_since` or the last acknowledgement, whichever is later.
@@ -207,7 +206,7 @@ impl Delivery {
 
     fn warn_of_page(&mut self) {
         if !self.has_warned_of_page
-            && let Some(warning) = self.client.stats().sender.web_page_warning()
+            && let Some(warning) = self.client.main_health().delivery.web_page_warning()
         {
             self.has_warned_of_page = true;
             self.warn(&warning);
@@ -262,7 +261,7 @@ impl Delivery {
             "\r{} read, {delivered} delivered, {:.0}/s, {} waiting, {connected} of {} connected\x1b[K",
             stats.accepted,
             delivered as f64 / seconds.max(0.001),
-            Summary::of(&stats, seconds).stored,
+            Summary::of(&stats, Losses::of(&stats), seconds).stored,
             stats.sender.receivers.len(),
         );
     }
@@ -318,7 +317,12 @@ impl Delivery {
         if self.stopped > 0 {
             stats.refused.push((STOPPED, self.stopped));
         }
-        Summary::of(&stats, seconds)
+
+        let earlier = self.client.main_health().delivery.earlier_losses;
+        let mut losses = Losses::with_reasons(&stats, &earlier);
+        // The records of a truncated ring file were counted above.
+        losses.set_truncations(0);
+        Summary::of(&stats, losses, seconds)
     }
 }
 

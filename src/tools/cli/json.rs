@@ -1,14 +1,9 @@
 //! JSON helpers of the subcommands.
 
-use std::collections::BTreeMap;
 use std::io::{self, Write};
 
 use serde::{Serialize, Serializer};
-use serde_json::Value;
 use serde_json::ser::Formatter;
-
-/// The reason under which tools count the records that a client has recovered and then lost.
-pub(crate) const EARLIER_RUN: &str = "earlier_run";
 
 /// Writes `value` and a newline.
 pub(crate) fn write_line(mut out: impl Write, value: &impl Serialize) -> io::Result<()> {
@@ -29,25 +24,6 @@ pub(crate) fn object<S: Serializer>(
     serializer: S,
 ) -> Result<S::Ok, S::Error> {
     serializer.collect_map(pairs.iter().map(|(name, value)| (name, value)))
-}
-
-/// Returns a numeric statistic, or 0 if it is missing.
-pub(crate) fn number(snapshot: &Value, name: &str) -> u64 {
-    snapshot[name].as_u64().unwrap_or_default()
-}
-
-/// Returns a statistic that is counted by reason. `dropped` includes the records of earlier runs,
-/// which a snapshot counts separately.
-pub(crate) fn by_reason<'a>(snapshot: &'a Value, name: &str) -> BTreeMap<&'a str, u64> {
-    let mut counts = BTreeMap::new();
-    for (reason, count) in snapshot[name].as_object().into_iter().flatten() {
-        counts.insert(reason.as_str(), count.as_u64().unwrap_or_default());
-    }
-    let adopted = number(snapshot, "adopted_dropped");
-    if name == "dropped" && adopted > 0 {
-        counts.insert(EARLIER_RUN, adopted);
-    }
-    counts
 }
 
 /// Also escapes DEL and the C1 controls, which JSON allows but a terminal would interpret.

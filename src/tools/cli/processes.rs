@@ -18,8 +18,9 @@ use crate::stats::problem::Problem;
 use crate::storage::inspect::spool;
 use crate::storage::slots;
 use crate::storage::slots::{FoundSlot, Owner, StatsFileReader};
+use crate::tools::cli::figures::Figures;
 use crate::tools::cli::finder::Finder;
-use crate::tools::cli::json::number;
+use crate::tools::cli::published::{Control, Published, UnreadFiles};
 use crate::tools::cli::sites::Site;
 use crate::tools::cli::{health, sites};
 use serde_json::Value;
@@ -62,14 +63,15 @@ pub(crate) struct Process {
     pub state: State,
     pub destination: Option<Destination>,
     pub waiting: Waiting,
-    /// The process's statistics in the format of `Snapshot::to_json`, at most a second old while it
-    /// runs. Null if it has published none.
-    pub snapshot: Value,
-    /// A sidecar's unread input: `files`, `bytes`, and the `largest` with `path` and `bytes`.
-    pub unread: Value,
-    /// The process's response to its control file: an object with the IDs of the `applied` requests
-    /// and any `error`. It is `false` with `control=off`, and null if the process publishes none.
-    pub control: Value,
+    /// The process's statistics, at most a second old while it runs.
+    pub figures: Figures,
+    /// All of them, as it has published them.
+    pub figures_json: Value,
+    /// A relay publishes no statistics, and a client none before its first record.
+    pub has_published: bool,
+    pub unread: Option<UnreadFiles>,
+    /// `None` if the process has not published it.
+    pub control: Option<Control>,
     pub sites: Vec<Site>,
     /// The number of log calls that the rate limit `site.rate_max` has suppressed.
     pub suppressed: u64,
@@ -93,33 +95,15 @@ pub(crate) struct Ended {
     pub name: String,
     /// See [`Process::client`].
     pub client: Option<String>,
-    pub snapshot: Value,
+    pub figures: Figures,
 }
 
 impl Ended {
     pub(crate) fn read(instance: InstanceId, name: &str, reader: &StatsFileReader) -> Self {
-        let Published { client, snapshot, .. } = published(reader);
-        Self { instance, name: name.to_owned(), client, snapshot }
+        let Published { client, figures, .. } = Published::read(reader);
+        let client = Some(client).filter(|name| !name.is_empty());
+        Self { instance, name: name.to_owned(), client, figures: figures.unwrap_or_default() }
     }
-}
-
-/// The content of a process's statistics file.
-#[derive(Default)]
-struct Published {
-    owner: String,
-    client: Option<String>,
-    written_ms: u64,
-    snapshot: Value,
-    unread: Value,
-    control: Value,
-    sites: Vec<Site>,
-    suppressed: u64,
-    /// The problems that the process reports, or `None` if its logdrive version is too old to
-    /// publish them.
-    problems: Option<Vec<Problem>>,
-    servers: BTreeMap<String, Condition>,
-    /// [`Waiting::since_ms`], or `None` if the process's logdrive version is too old.
-    waiting_since_ms: Option<u64>,
 }
 
 /// Scans for processes, and keeps state between scans.
@@ -166,9 +150,9 @@ impl Processes {
         self.health_checks.retain(|instance, _| listed.contains(instance));
         // A slot without statistics is hidden if its process publishes others. It is a second
         // client, or a spool adopted from an older version.
-        let speaks = |one: &Process| one.state == State::Running && !one.snapshot.is_null();
+        let speaks = |one: &Process| one.state == State::Running && one.has_published;
         let speakers: BTreeSet<_> = processes.iter().filter(|one| speaks(one)).map(owner).collect();
-        let is_silent = |one: &Process| one.state == State::Running && one.snapshot.is_null();
+        let is_silent = |one: &Process| one.state == State::Running && !one.has_published;
         let is_wanted = |one: &Process| !(is_silent(one) && speakers.contains(&owner(one)));
         processes.into_iter().filter(is_wanted).collect()
     }
@@ -202,51 +186,61 @@ impl Processes {
         exiting.map(|(instance, (name, _, reader))| Ended::read(*instance, name, reader)).collect()
     }
 
-    fn process(&mut self, slot: &FoundSlot) -> Process {
-        let FoundSlot { name, instance, .. } = slot;
+    /// Reads the statistics file of `slot`, and keeps it open.
+    fn read_published(&mut self, slot: &FoundSlot) -> Published {
         // The file is reopened each time, since it may have been recreated.
-        if let Ok(reader) = StatsFileReader::open(&slot.ring_dir, *instance)
+        if let Ok(reader) = StatsFileReader::open(&slot.ring_dir, slot.instance)
             && let Some(root) = slots::root_above(&slot.ring_dir)
             && let Some(id) = root_id(root)
         {
             self.roots.entry(id).or_insert_with(|| root.to_owned());
-            self.readers.insert(*instance, (name.clone(), id, reader));
+            self.readers.insert(slot.instance, (slot.name.clone(), id, reader));
         }
-        let published =
-            self.readers.get(instance).map(|(.., reader)| published(reader)).unwrap_or_default();
+
+        let known = self.readers.get(&slot.instance);
+        known.map(|(.., reader)| Published::read(reader)).unwrap_or_default()
+    }
+
+    fn process(&mut self, slot: &FoundSlot) -> Process {
+        let FoundSlot { name, instance, .. } = slot;
+        let published = self.read_published(slot);
         let owner = slot.owner_name.clone().unwrap_or_default();
         let state = match &slot.owner {
             Owner::Dead => State::Orphaned,
             _lives if !published.owner.is_empty() && published.owner != owner => State::Adopted,
             Owner::Alive | Owner::Unknown(_) => State::Running,
         };
-        let waiting = match (state, &published.snapshot) {
-            (State::Orphaned, _) | (State::Running, Value::Null) => {
+
+        let waiting = match (state, &published.figures) {
+            (State::Orphaned, _) | (_, None) => {
                 let waiting = self.read_spool(slot);
                 let known = published.waiting_since_ms.filter(|at| *at > 0 && waiting.records > 0);
                 Waiting { since_ms: known.unwrap_or(waiting.since_ms), ..waiting }
             }
-            (State::Running | State::Adopted, snapshot) => Waiting {
-                records: number(snapshot, "stored"),
-                bytes: number(snapshot, "stored_bytes"),
-                oldest_ms: number(snapshot, "oldest_ms"),
-                since_ms: published.waiting_since_ms.unwrap_or(number(snapshot, "oldest_ms")),
+            (State::Running | State::Adopted, Some(figures)) => Waiting {
+                records: figures.stored,
+                bytes: figures.stored_bytes,
+                oldest_ms: figures.oldest_ms,
+                since_ms: published.waiting_since_ms.unwrap_or(figures.oldest_ms),
             },
         };
-        let problems = match state {
-            // A relay publishes no statistics, and a client none before its first record.
-            State::Running if published.snapshot.is_null() => {
+
+        let problems = match (state, &published.figures) {
+            (State::Running, None) => {
                 let now = Duration::from_nanos(self.clock.wall_nanos());
                 let waited = now.saturating_sub(Duration::from_millis(waiting.since_ms));
                 health::stalled(waiting.records, waited).into_iter().collect()
             }
-            State::Running => self.problems_of(*instance, &published),
-            State::Orphaned => {
+            (State::Running, Some(figures)) => self.problems_of(*instance, &published, figures),
+            (State::Orphaned, _) => {
                 let root = (!self.dirs.is_empty()).then(|| slot.spool_root());
                 health::exited(slot, waiting.records, root).into_iter().collect()
             }
-            State::Adopted => Vec::new(),
+            (State::Adopted, _) => Vec::new(),
         };
+
+        let has_published = published.figures.is_some();
+        let figures = published.figures.unwrap_or_default();
         let named = if published.owner.is_empty() { &owner } else { &published.owner };
         Process {
             name: name.clone(),
@@ -257,8 +251,10 @@ impl Processes {
             state,
             destination: slot.destination.clone(),
             waiting,
-            servers: health::conditions(&published.snapshot, published.servers),
-            snapshot: published.snapshot,
+            servers: health::conditions(&figures, published.servers),
+            figures,
+            figures_json: published.figures_json,
+            has_published,
             unread: published.unread,
             control: published.control,
             sites: published.sites,
@@ -269,11 +265,17 @@ impl Processes {
         }
     }
 
-    fn problems_of(&mut self, instance: InstanceId, published: &Published) -> Vec<Problem> {
+    fn problems_of(
+        &mut self,
+        instance: InstanceId,
+        published: &Published,
+        figures: &Figures,
+    ) -> Vec<Problem> {
         let problems = published.problems.clone().unwrap_or_else(|| {
-            let stats = health::snapshot(&published.snapshot);
             let observed = Observation {
-                stats: &stats,
+                stats: &figures.snapshot(),
+                losses: &figures.losses(),
+                room_bytes: None,
                 blocked: &[],
                 delivery: &Delivery::default(),
                 failed_sources: &[],
@@ -323,10 +325,10 @@ pub(crate) fn temporary_changes<'a>(
 ) -> BTreeSet<String> {
     let mut lines = BTreeSet::new();
     for process in processes.into_iter().filter(|process| process.state == State::Running) {
-        let changes = process.control["temporary"].as_array().into_iter().flatten();
-        let changes = Vec::from_iter(changes.filter_map(Value::as_str));
-        if !changes.is_empty() {
-            lines.insert(format!("{}: {}", process.name, changes.join(" ")));
+        if let Some(Control::On(status)) = &process.control
+            && !status.temporary.is_empty()
+        {
+            lines.insert(format!("{}: {}", process.name, status.temporary.join(" ")));
         }
     }
     lines
@@ -343,24 +345,6 @@ pub(crate) fn check_dirs(dirs: &[PathBuf]) -> Result<(), String> {
 
 fn owner(process: &Process) -> (String, Option<u32>) {
     (process.name.clone(), process.pid)
-}
-
-fn published(reader: &StatsFileReader) -> Published {
-    let text = reader.read().unwrap_or_default();
-    let mut published: Value = serde_json::from_str(&text).unwrap_or_default();
-    Published {
-        owner: published["owner"].as_str().unwrap_or_default().to_owned(),
-        client: published["client"].as_str().filter(|it| !it.is_empty()).map(str::to_owned),
-        written_ms: number(&published, "written_ms"),
-        snapshot: published.get_mut("figures").map(Value::take).unwrap_or_default(),
-        unread: published.get_mut("unread").map(Value::take).unwrap_or_default(),
-        control: published.get_mut("control").map(Value::take).unwrap_or_default(),
-        sites: serde::Deserialize::deserialize(&published["sites"]).unwrap_or_default(),
-        suppressed: number(&published, "suppressed"),
-        servers: health::parse_conditions(&published["servers"]),
-        waiting_since_ms: published["waiting_since_ms"].as_u64(),
-        problems: published["problems"].as_array().map(|problems| health::parse(problems)),
-    }
 }
 
 pub(crate) fn root_id(root: &Path) -> Option<RootId> {

@@ -8,28 +8,25 @@ use crate::pipeline::source::Unread;
 use crate::primitives::clock::Clock;
 use crate::primitives::loss::DropReason;
 use crate::stats::delivery::Condition;
+use crate::stats::losses::{LossReason, Losses, Scope};
 use crate::stats::problem::{Problem, ProblemKind};
 use crate::stats::{ANSWER_SECONDS, Health};
 use crate::sys::fs::file::FileSystem;
 use crate::tools::receiver::{Refusal, Status};
-use serde_json::Value;
 
+use crate::tools::cli::figures::{Figures, ServerFigures};
+use crate::tools::cli::health;
 use crate::tools::cli::metrics::Kind::{Counter, Gauge};
 use crate::tools::cli::metrics::{Kind, Page, Sample};
-use crate::tools::cli::{health, json};
-
-/// The maximum number of server addresses, per client name, for which the counters of exited
-/// processes are kept.
-const ENDED_RECEIVERS_MAX: usize = 256;
 
 /// A group of clients whose statistics are aggregated into one series.
 pub(crate) struct Series<'a> {
     /// The name and value of the label that identifies the series.
     pub label: (&'static str, &'a str),
-    /// The `Snapshot::to_json` of each running client.
-    pub running: Vec<&'a Value>,
+    /// The statistics of each running client.
+    pub running: Vec<&'a Figures>,
     /// The final statistics of exited clients. Only their counters are used.
-    pub ended: Vec<&'a Value>,
+    pub ended: Vec<&'a Figures>,
     /// When the oldest undelivered record entered its spool, in Unix milliseconds, or 0.
     pub waiting_since_ms: u64,
     /// The condition of each server of each running client.
@@ -44,74 +41,121 @@ enum Fold {
     Max,
 }
 
-/// A metric's name, its help text, the snapshot fields that are summed, and a scale factor.
-type Single = (&'static str, &'static str, &'static [&'static str], f64);
-
-const COUNTERS: &[Single] = &[
-    ("records_accepted_total", "Records accepted.", &["accepted"], 1.0),
-    (
-        "records_delivered_total",
-        "Records acknowledged by the destination.",
-        &["delivered", "adopted_delivered"],
-        1.0,
-    ),
-    (
-        "records_unconfirmed_total",
-        "Records sent to a destination that does not acknowledge.",
-        &["unconfirmed"],
-        1.0,
-    ),
-    ("records_damaged_total", "Records lost to corruption in the spool.", &["damaged"], 1.0),
-    ("sent_bytes_total", "Bytes sent.", &["bytes_wire"], 1.0),
-    ("retries_total", "Batch retries.", &["retries"], 1.0),
-    ("spool_errors_total", "Failed spool writes.", &["spool_errors"], 1.0),
-];
-
-const GAUGES: &[(Fold, Single)] = &[
-    (Fold::Sum, ("spool_records", "Unacknowledged records in the spool.", &["stored"], 1.0)),
-    (Fold::Sum, ("spool_bytes", "Unacknowledged bytes in the spool.", &["stored_bytes"], 1.0)),
-    // Processes with the same name share one quota.
-    (Fold::Max, ("spool_limit_bytes", "Size limit of the spool.", &["spool_bytes_max"], 1.0)),
-    (
-        Fold::Max,
-        (
-            "spool_in_memory",
-            "Whether the spool has fallen back to memory after a disk error.",
-            &["spool_memory_mode"],
-            1.0,
-        ),
-    ),
-    (
-        Fold::Max,
-        ("arena_used_ratio", "Fraction of ring memory in use.", &["arena_used_percent"], 0.01),
-    ),
-];
-
-/// A metric by reason: its name, its help text, the snapshot field, and all possible reasons.
-type ByReason = (&'static str, &'static str, &'static str, fn() -> Vec<&'static str>);
-
-const REASONS: &[ByReason] = &[
-    ("records_refused_total", "Records, requests or connections refused.", "refused", || {
-        pipeline::Refusal::ALL.iter().map(|reason| reason.name()).collect()
-    }),
-    ("records_dropped_total", "Records accepted and then lost.", "dropped", || {
-        DropReason::ALL.iter().map(|reason| reason.name()).chain([json::EARLIER_RUN]).collect()
-    }),
-];
-
-/// The counters that a client has for each server: the metric name, the help text, and the field in
-/// the statistics.
-const OF_RECEIVERS: &[(&str, &str, &str)] = &[
-    ("receiver_records_total", "Records acknowledged by the receiver.", "records"),
-    ("receiver_bytes_total", "Bytes acknowledged by the receiver.", "bytes"),
-    ("receiver_failures_total", "Failed connections to the receiver.", "failures"),
-];
-
-/// Returns a numeric or boolean statistic, or 0 if it is missing.
-fn number(snapshot: &Value, name: &str) -> f64 {
-    let value = &snapshot[name];
-    value.as_f64().or_else(|| value.as_bool().map(|flag| f64::from(u8::from(flag)))).unwrap_or(0.0)
+/// A metric whose value is read from a `T`.
+struct Metric<T> {
+    name: &'static str,
+    help: &'static str,
+    value: fn(&T) -> f64,
 }
+
+const COUNTERS: &[Metric<Figures>] = &[
+    Metric {
+        name: "records_accepted_total",
+        help: "Records accepted.",
+        value: |it| it.accepted as f64,
+    },
+    Metric {
+        name: "records_delivered_total",
+        help: "Records acknowledged by the destination.",
+        value: |it| it.delivered_total() as f64,
+    },
+    Metric {
+        name: "records_unconfirmed_total",
+        help: "Records sent to a destination that does not acknowledge.",
+        value: |it| it.unconfirmed as f64,
+    },
+    Metric {
+        name: "records_damaged_total",
+        help: "Records lost to corruption in the spool.",
+        value: |it| it.damaged as f64,
+    },
+    Metric { name: "sent_bytes_total", help: "Bytes sent.", value: |it| it.bytes_wire as f64 },
+    Metric { name: "retries_total", help: "Batch retries.", value: |it| it.retries as f64 },
+    Metric {
+        name: "spool_errors_total",
+        help: "Failed spool writes.",
+        value: |it| it.spool_errors as f64,
+    },
+];
+
+/// The gauges that are summed over the clients of a series.
+const SUMMED_GAUGES: &[Metric<Figures>] = &[
+    Metric {
+        name: "spool_records",
+        help: "Unacknowledged records in the spool.",
+        value: |it| it.stored as f64,
+    },
+    Metric {
+        name: "spool_bytes",
+        help: "Unacknowledged bytes in the spool.",
+        value: |it| it.stored_bytes as f64,
+    },
+];
+
+/// The gauges of which a series shows the largest.
+const LARGEST_GAUGES: &[Metric<Figures>] = &[
+    // Processes with the same name share one quota.
+    Metric {
+        name: "spool_limit_bytes",
+        help: "Size limit of the spool.",
+        value: |it| it.spool_bytes_max as f64,
+    },
+    Metric {
+        name: "spool_in_memory",
+        help: "Whether the spool has fallen back to memory after a disk error.",
+        value: |it| it.spool_memory_mode.into(),
+    },
+    Metric {
+        name: "arena_used_ratio",
+        help: "Fraction of ring memory in use.",
+        value: |it| it.arena_used_percent as f64 / 100.0,
+    },
+];
+
+/// A counter with the label `reason`.
+struct ByReason {
+    name: &'static str,
+    help: &'static str,
+    reasons: fn() -> Vec<&'static str>,
+    counts: fn(&Figures) -> Vec<(&str, u64)>,
+}
+
+const BY_REASON: &[ByReason] = &[
+    ByReason {
+        name: "records_refused_total",
+        help: "Records, requests or connections refused.",
+        reasons: || pipeline::Refusal::ALL.map(pipeline::Refusal::name).to_vec(),
+        counts: |it| it.refused.iter().map(|(reason, count)| (reason.as_str(), *count)).collect(),
+    },
+    ByReason {
+        name: "records_dropped_total",
+        help: "Lost records that were dropped, or that earlier runs had left.",
+        reasons: || {
+            let own = DropReason::ALL.into_iter().map(DropReason::name);
+            own.chain([Scope::EarlierRun.name()]).collect()
+        },
+        counts: |it| it.losses().dropped(),
+    },
+];
+
+/// The counters that a client has for each server.
+const OF_RECEIVERS: &[Metric<ServerFigures>] = &[
+    Metric {
+        name: "receiver_records_total",
+        help: "Records acknowledged by the receiver.",
+        value: |it| it.records as f64,
+    },
+    Metric {
+        name: "receiver_bytes_total",
+        help: "Bytes acknowledged by the receiver.",
+        value: |it| it.bytes as f64,
+    },
+    Metric {
+        name: "receiver_failures_total",
+        help: "Failed connections to the receiver.",
+        value: |it| it.failures as f64,
+    },
+];
 
 impl Fold {
     fn of(self, values: impl Iterator<Item = f64>) -> f64 {
@@ -123,10 +167,10 @@ impl Fold {
 }
 
 impl<'a> Series<'a> {
-    /// Returns the series of one client in this process. `stats` is the JSON of its statistics.
+    /// Returns the series of one client in this process.
     pub(crate) fn of_client(
         label: (&'static str, &'a str),
-        stats: &'a Value,
+        stats: &'a Figures,
         health: &'a Health,
     ) -> Self {
         Self {
@@ -139,11 +183,11 @@ impl<'a> Series<'a> {
         }
     }
 
-    fn counted(&self) -> impl Iterator<Item = &'a Value> {
+    fn counted(&self) -> impl Iterator<Item = &'a Figures> {
         self.running.iter().chain(&self.ended).copied()
     }
 
-    fn of_kind(&self, kind: Kind) -> impl Iterator<Item = &'a Value> {
+    fn of_kind(&self, kind: Kind) -> impl Iterator<Item = &'a Figures> {
         let ended = self.ended.iter().filter(move |_| matches!(kind, Counter));
         self.running.iter().chain(ended).copied()
     }
@@ -172,26 +216,64 @@ pub(crate) fn of_clients(series: &[Series<'_>]) -> Page {
 /// Returns the metrics that clients and relays have in common.
 fn of_senders(series: &[Series<'_>]) -> Page {
     let mut page = Page::default();
-    let counters = COUNTERS.iter().map(|single| (Counter, Fold::Sum, single));
-    let gauges = GAUGES.iter().map(|(fold, single)| (Gauge, *fold, single));
-    for (kind, fold, (name, help, members, times)) in counters.chain(gauges) {
-        let samples = series.iter().map(|one| {
-            let of_one = |of: &Value| members.iter().map(|member| number(of, member)).sum::<f64>();
-            let value = fold.of(one.of_kind(kind).map(of_one)) * times;
-            Sample { labels: vec![one.label], value }
-        });
-        page.add(name, kind, help, samples);
-    }
+    add_folded(&mut page, series, COUNTERS, Counter, Fold::Sum);
+    add_folded(&mut page, series, SUMMED_GAUGES, Gauge, Fold::Sum);
+    add_folded(&mut page, series, LARGEST_GAUGES, Gauge, Fold::Max);
+
     let now_ms = now_ms();
     let ages = series.iter();
     let ages = ages.map(|one| Sample { labels: vec![one.label], value: one.age_seconds(now_ms) });
     let help = "Time that the oldest unacknowledged record has spent in the spool.";
     page.add("oldest_record_age_seconds", Gauge, help, ages);
-    for (name, help, member, all) in REASONS {
+
+    add_losses(&mut page, series);
+    add_reasons(&mut page, series);
+    add_answers(&mut page, series);
+    add_receivers(&mut page, series);
+    add_conditions(&mut page, series);
+    page
+}
+
+fn add_folded(
+    page: &mut Page,
+    series: &[Series<'_>],
+    metrics: &[Metric<Figures>],
+    kind: Kind,
+    fold: Fold,
+) {
+    for Metric { name, help, value } in metrics {
+        let samples = series.iter().map(|one| Sample {
+            labels: vec![one.label],
+            value: fold.of(one.of_kind(kind).map(value)),
+        });
+        page.add(name, kind, help, samples);
+    }
+}
+
+fn add_losses(page: &mut Page, series: &[Series<'_>]) {
+    let mut samples = Vec::new();
+    for one in series {
+        let mut losses = Losses::default();
+        for figures in one.counted() {
+            losses.merge(&figures.losses());
+        }
+
+        samples.extend(LossReason::all().map(|reason| Sample {
+            labels: vec![one.label, ("reason", reason.name())],
+            value: losses.across_runs(reason) as f64,
+        }));
+    }
+
+    let help = "Records accepted and then lost, including those of earlier runs.";
+    page.add("records_lost_total", Counter, help, samples);
+}
+
+fn add_reasons(page: &mut Page, series: &[Series<'_>]) {
+    for ByReason { name, help, reasons: all, counts } in BY_REASON {
         let samples = series.iter().flat_map(|one| {
             // Every reason is exported from the start, since `rate()` needs an earlier sample.
             let mut reasons = BTreeMap::from_iter(all().into_iter().map(|reason| (reason, 0.0)));
-            for (reason, count) in one.counted().flat_map(|of| json::by_reason(of, member)) {
+            for (reason, count) in one.counted().flat_map(counts) {
                 *reasons.entry(reason).or_default() += count as f64;
             }
             reasons.into_iter().map(|(reason, value)| {
@@ -201,10 +283,6 @@ fn of_senders(series: &[Series<'_>]) -> Page {
         });
         page.add(name, Counter, help, samples);
     }
-    add_answers(&mut page, series);
-    add_receivers(&mut page, series);
-    add_conditions(&mut page, series);
-    page
 }
 
 /// The label (name and value) that identifies a series, and that series' problems. The label is
@@ -259,14 +337,14 @@ pub(crate) fn add_unread(page: &mut Page, unread: &[((&'static str, &str), Unrea
 fn add_answers(page: &mut Page, series: &[Series<'_>]) {
     let mut samples = Vec::new();
     for one in series {
-        let answers = sums(one.counted().map(|of| &of["answers"]));
         let mut batches = 0.0;
         for bound in ANSWER_SECONDS {
-            batches += answers.get(bound).copied().unwrap_or_default();
+            let counts = one.counted().filter_map(|of| of.answers.get(bound));
+            batches += counts.map(|count| *count as f64).sum::<f64>();
             let labels = vec![one.label, ("le", bound)];
             samples.push(("_bucket", Sample { labels, value: batches }));
         }
-        let seconds = one.counted().map(|of| number(of, "answers_ms")).sum::<f64>() / 1e3;
+        let seconds = one.counted().map(|of| of.answers_ms as f64).sum::<f64>() / 1e3;
         for (part, value) in [("_sum", seconds), ("_count", batches)] {
             samples.push((part, Sample { labels: vec![one.label], value }));
         }
@@ -276,13 +354,12 @@ fn add_answers(page: &mut Page, series: &[Series<'_>]) {
 }
 
 fn add_receivers(page: &mut Page, series: &[Series<'_>]) {
-    for (name, help, member) in OF_RECEIVERS {
+    for Metric { name, help, value } in OF_RECEIVERS {
         let mut samples = Vec::new();
         for one in series {
             let mut sums = BTreeMap::<&str, f64>::new();
-            for receiver in one.counted().filter_map(|of| of["receivers"].as_array()).flatten() {
-                let address = receiver["address"].as_str().unwrap_or_default();
-                *sums.entry(address).or_default() += number(receiver, member);
+            for receiver in one.counted().flat_map(|of| &of.receivers) {
+                *sums.entry(&receiver.address).or_default() += value(receiver);
             }
             samples.extend(sums.into_iter().map(|(address, value)| Sample {
                 labels: vec![one.label, ("address", address)],
@@ -312,50 +389,11 @@ fn add_conditions(page: &mut Page, series: &[Series<'_>]) {
     page.add("receiver_up", Gauge, help, samples);
 }
 
-/// Sums JSON objects of numbers by key.
-fn sums<'a>(objects: impl Iterator<Item = &'a Value>) -> BTreeMap<&'a str, f64> {
-    let mut sums = BTreeMap::new();
-    for (name, count) in objects.filter_map(Value::as_object).flatten() {
-        *sums.entry(name.as_str()).or_default() += count.as_f64().unwrap_or_default();
-    }
-    sums
-}
-
-/// Adds the JSON statistics of an exited process to `sum`, field by field. Servers are matched by
-/// address. Strings and booleans keep their first value.
-pub(crate) fn add_ended(sum: &mut Value, ended: &Value) {
-    match (sum, ended) {
-        (Value::Object(sum), Value::Object(ended)) => {
-            for (name, value) in ended {
-                add_ended(sum.entry(name.clone()).or_insert(Value::Null), value);
-            }
-        }
-        (Value::Array(sum), Value::Array(ended)) => {
-            for receiver in ended {
-                let has_room = sum.len() < ENDED_RECEIVERS_MAX;
-                match sum.iter_mut().find(|known| known["address"] == receiver["address"]) {
-                    Some(known) => add_ended(known, receiver),
-                    None => sum.extend(has_room.then(|| receiver.clone())),
-                }
-            }
-        }
-        (Value::Number(sum), Value::Number(ended)) => {
-            *sum = sum
-                .as_u64()
-                .unwrap_or_default()
-                .saturating_add(ended.as_u64().unwrap_or_default())
-                .into();
-        }
-        (sum, ended) if sum.is_null() => *sum = ended.clone(),
-        _texts_and_flags => {}
-    }
-}
-
 /// Returns the metrics of a receiver that stores in `dir`.
 pub(crate) fn of_receiver(status: &Status, dir: &Path) -> Page {
     let stats = &status.stats;
     let mut page = status.sender.as_ref().map_or_else(Page::default, |health| {
-        let stats = serde_json::from_str(&health.stats.to_json()).unwrap_or_default();
+        let stats = Figures::of(health);
         of_senders(&[Series::of_client(("destination", ""), &stats, health)])
     });
     add_problems(&mut page, &[(None, &Vec::from_iter(&status.problems))]);
@@ -422,7 +460,13 @@ mod tests {
         let problems = [12, 30].map(|seconds| {
             let (topic, cause) = ("audit".to_owned(), "no \"leader\"".to_owned());
             let blocked_for = Duration::from_secs(seconds);
-            Problem::blocked(&BlockedQueue { topic, partition: Some(3), cause, blocked_for })
+            Problem::blocked(&BlockedQueue {
+                topic,
+                partition: Some(3),
+                cause,
+                blocked_for,
+                is_slow_leader: false,
+            })
         });
         let mut page = Page::default();
         add_problems(&mut page, &[(Some(("name", "shop")), &problems.each_ref())]);

@@ -5,8 +5,10 @@ use std::fmt::Write as _;
 use serde::{Serialize, Serializer};
 
 use crate::Snapshot;
+use crate::primitives::loss::DropReason;
 use crate::primitives::plural::counted;
-use crate::stats::ReceiverStats;
+use crate::stats::losses::{LossReason, Losses, Scope};
+use crate::stats::{ReceiverStats, add_count};
 
 use crate::tools::cli::{Outcome, json};
 
@@ -21,15 +23,16 @@ pub(crate) struct Summary {
     pub adopted_delivered: u64,
     /// Records sent over a protocol without acknowledgements.
     pub unconfirmed: u64,
-    #[serde(serialize_with = "json::object")]
-    dropped: Vec<(&'static str, u64)>,
+    #[serde(flatten, serialize_with = "losses_json")]
+    losses: Losses,
+    #[serde(skip)]
+    dead_letters_lost: u64,
     #[serde(serialize_with = "json::object")]
     refused: Vec<(&'static str, u64)>,
+    /// Damaged records of this run, plus corrupt ranges of files. It is no part of a total.
     damaged: u64,
     #[serde(skip)]
     arena_is_lost: bool,
-    /// Records that could not be written to any file before the client closed.
-    lost: u64,
     loss_reports: u64,
     spool_errors: u64,
     /// Records that are neither delivered nor lost yet. They are in the spool or still in the
@@ -50,18 +53,10 @@ pub(crate) struct Summary {
 }
 
 impl Summary {
-    /// Summarizes a client's final statistics.
-    pub(crate) fn of(stats: &Snapshot, seconds: f64) -> Self {
+    /// Summarizes a client's final statistics and its `losses`.
+    pub(crate) fn of(stats: &Snapshot, losses: Losses, seconds: f64) -> Self {
         let sender = &stats.sender;
-        let ended = sender.delivered
-            + sender.unconfirmed
-            + sender.damaged
-            + stats.dropped_total()
-            + stats.lost_at_close;
-        let mut dropped = sender.dropped.clone();
-        if sender.adopted_dropped > 0 {
-            dropped.push((json::EARLIER_RUN, sender.adopted_dropped));
-        }
+        let ended = sender.delivered + sender.unconfirmed + losses.of_accepted();
         let has_logged = stats.accepted > 0 && !stats.instance.is_empty();
         let instances = has_logged.then(|| (stats.instance.clone(), stats.accepted));
         Self {
@@ -71,11 +66,11 @@ impl Summary {
             adopted_delivered: sender.adopted_delivered,
             unconfirmed: sender.unconfirmed,
             stored: sender.adopted_stored + stats.accepted.saturating_sub(ended),
-            dropped,
+            losses,
+            dead_letters_lost: stats.dead_letters_lost,
             refused: stats.refused.clone(),
             damaged: sender.damaged + stats.spool_damages,
             arena_is_lost: stats.arena_is_lost,
-            lost: stats.lost_at_close,
             loss_reports: stats.loss_reports,
             spool_errors: stats.spool_errors,
             bytes_in: stats.bytes_in,
@@ -96,15 +91,18 @@ impl Summary {
         self.stored += next.stored;
         self.damaged += next.damaged;
         self.arena_is_lost |= next.arena_is_lost;
-        self.lost += next.lost;
+        self.dead_letters_lost += next.dead_letters_lost;
         self.loss_reports += next.loss_reports;
         self.spool_errors += next.spool_errors;
         self.bytes_in += next.bytes_in;
         self.bytes_wire += next.bytes_wire;
         self.seconds += next.seconds;
         self.discovery_failure = next.discovery_failure;
-        add_counts(&mut self.dropped, next.dropped);
-        add_counts(&mut self.refused, next.refused);
+        self.losses.merge(&next.losses);
+
+        for (reason, count) in next.refused {
+            add_count(&mut self.refused, reason, count);
+        }
         for receiver in next.receivers {
             match self.receivers.iter_mut().find(|known| known.address == receiver.address) {
                 Some(known) => {
@@ -117,20 +115,18 @@ impl Summary {
         }
     }
 
-    pub(crate) fn add_dropped(&mut self, reason: &'static str, count: u64) {
-        if count > 0 {
-            add_counts(&mut self.dropped, vec![(reason, count)]);
-        }
+    /// Counts records that the command itself has dropped.
+    pub(crate) fn add_dropped(&mut self, reason: DropReason, count: u64) {
+        self.losses.add(Scope::ThisRun, LossReason::Dropped(reason), count);
     }
 
     /// Returns `Good` only if nothing was refused, dropped, damaged or left in the spool.
     pub(crate) fn outcome(&self) -> Outcome {
         let is_good = self.stored == 0
-            && self.dropped.is_empty()
+            && self.losses.total() == 0
             && self.refused.is_empty()
             && self.damaged == 0
             && !self.arena_is_lost
-            && self.lost == 0
             && self.spool_errors == 0;
         if is_good { Outcome::Good } else { Outcome::Bad }
     }
@@ -152,35 +148,12 @@ impl Summary {
         if self.unconfirmed > 0 {
             let _infallible = write!(text, "; {} sent without confirmation", self.unconfirmed);
         }
-        for (what, counts) in [("refused", &self.refused), ("dropped", &self.dropped)] {
-            for (reason, count) in counts {
-                let _infallible = write!(text, "; {what} ({reason}): {count}");
-            }
+
+        for (reason, count) in &self.refused {
+            let _infallible = write!(text, "; refused ({reason}): {count}");
         }
-        if self.loss_reports > 0 {
-            let reports = counted(self.loss_reports, "loss report");
-            let _infallible = write!(text, "; the totals include {reports}");
-        }
-        if self.dropped.iter().any(|(reason, _)| ["rejected", "too_large"].contains(reason)) {
-            text.push_str("; list rejected records with `logdrive spool [DIR] --dead-letters`");
-        }
-        if self.damaged > 0 {
-            let _infallible = write!(
-                text,
-                "; damaged: {} (run `logdrive verify` to count the lost records)",
-                self.damaged
-            );
-        }
-        if self.arena_is_lost {
-            text.push_str("; the ring file was truncated");
-        }
-        if self.lost > 0 {
-            let _infallible = write!(
-                text,
-                "; lost: {} records held in memory because the spool was not writable",
-                self.lost
-            );
-        }
+        text.push_str(&self.loss_text());
+
         if self.spool_errors > 0 {
             let _infallible = write!(text, "; spool I/O errors: {}", self.spool_errors);
         }
@@ -190,10 +163,42 @@ impl Summary {
         if self.stored > 0 {
             let _infallible = write!(text, "; {} waiting", counted(self.stored, "record"));
             text.push_str(&self.backlog_cause());
-        } else if !self.dropped.is_empty() {
+        } else if self.losses.total() > 0 {
             for server in self.receivers.iter().filter(|one| !one.last_failure.is_empty()) {
                 let _infallible = write!(text, "; last error from {}", reason(server));
             }
+        }
+        text
+    }
+
+    /// Lists the lost records by reason, with their total and what to do about them.
+    fn loss_text(&self) -> String {
+        let mut text = String::new();
+        for (kind, count) in self.losses.iter() {
+            text += &format!("; dropped ({kind}): {count}");
+        }
+        if let total @ 1.. = self.losses.total() {
+            text += &format!("; {} lost in total", counted(total, "record"));
+        }
+        if self.loss_reports > 0 {
+            text += &format!("; the totals include {}", counted(self.loss_reports, "loss report"));
+        }
+
+        if self.losses.dead_letters(self.dead_letters_lost) > 0 {
+            text += "; list rejected records with `logdrive spool [DIR] --dead-letters`";
+        }
+        if self.dead_letters_lost > 0 {
+            let records = counted(self.dead_letters_lost, "rejected record");
+            text += &format!("; {records} cannot be replayed");
+        }
+        if self.damaged > 0 {
+            text += "; files were damaged, so check the log with `logdrive verify`";
+        }
+        if self.arena_is_lost {
+            text += "; the ring file was truncated";
+        }
+        if self.losses.for_reason(LossReason::AtClose) > 0 {
+            text += "; records were held in memory because the spool was not writable";
         }
         text
     }
@@ -238,13 +243,22 @@ fn reason(receiver: &ReceiverStats) -> String {
     }
 }
 
-fn add_counts(counts: &mut Vec<(&'static str, u64)>, more: Vec<(&'static str, u64)>) {
-    for (reason, count) in more {
-        match counts.iter_mut().find(|(known, _)| *known == reason) {
-            Some((_, known)) => *known += count,
-            None => counts.push((reason, count)),
-        }
+fn losses_json<S: Serializer>(losses: &Losses, serializer: S) -> Result<S::Ok, S::Error> {
+    #[derive(Serialize)]
+    struct Members {
+        lost_total: u64,
+        #[serde(serialize_with = "json::object")]
+        dropped: Vec<(&'static str, u64)>,
+        /// The released name of `lost_at_close`.
+        lost: u64,
     }
+
+    let members = Members {
+        lost_total: losses.total(),
+        dropped: losses.dropped(),
+        lost: losses.get(Scope::ThisRun, LossReason::AtClose),
+    };
+    members.serialize(serializer)
 }
 
 fn three_decimals<S: Serializer>(value: &f64, serializer: S) -> Result<S::Ok, S::Error> {
@@ -281,13 +295,14 @@ mod tests {
             records,
             ..ReceiverStats::default()
         };
-        let summary = |address: &str, reason, count| Summary {
-            instances: vec![(format!("i{count}"), count)],
-            delivered: count,
-            dropped: vec![(reason, count)],
-            damaged: 1,
-            receivers: vec![receiver(address, count)],
-            ..Summary::default()
+        let summary = |address: &str, reason, count| {
+            let instance = format!("i{count}");
+            let mut stats = Snapshot { instance, accepted: count, ..Snapshot::default() };
+            stats.sender.delivered = count;
+            stats.sender.dropped = vec![(reason, count)];
+            stats.sender.damaged = 1;
+            stats.sender.receivers = vec![receiver(address, count)];
+            Summary::of(&stats, Losses::of(&stats), 1.0)
         };
         let mut sum = Summary::default();
         assert!(matches!(sum.outcome(), Outcome::Good));
@@ -296,13 +311,12 @@ mod tests {
         {
             sum.add(next);
         }
-        assert_eq!(sum.dropped, [("quota", 5), ("rejected", 2)]);
         assert_eq!(sum.receivers, [receiver("a", 5), receiver("b", 2)]);
         assert!(matches!(sum.outcome(), Outcome::Bad));
         let line = json::line(&sum).unwrap();
-        assert!(line.contains("\"dropped\":{\"quota\":5,\"rejected\":2}"), "{line}");
+        assert!(line.contains("\"dropped\":{\"rejected\":2,\"quota\":5}"), "{line}");
         assert!(line.contains(r#""instances":{"i1":1,"i2":2,"i4":4}"#), "{line}");
         assert!(sum.text().starts_with("7 records delivered, 0 stored"), "{}", sum.text());
-        assert!(sum.text().contains("damaged: 3 (run `logdrive verify`"), "{}", sum.text());
+        assert!(sum.text().contains("(damaged): 3; 10 records lost in total"), "{}", sum.text());
     }
 }

@@ -13,15 +13,14 @@ use std::path::{Path, PathBuf};
 use std::thread;
 use std::time::Duration;
 
-use serde::{Deserialize, Serialize};
-use serde_json::Value;
+use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::InstanceId;
 use crate::storage::slots::{ENDED_DIR, ENDED_MAX, StatsFileReader};
 use crate::sys::fs::file::{open_private, remove_if_exists};
 use crate::tools::cli::commands::doctor;
+use crate::tools::cli::figures::Figures;
 use crate::tools::cli::processes::Ended;
-use crate::tools::cli::prometheus;
 
 const FILE: &str = "totals.json";
 const FILE_BYTES_MAX: u64 = 16 << 20;
@@ -36,8 +35,9 @@ const LOCK_RETRY: Duration = Duration::from_millis(10);
 /// The summed counters of all exited processes that used one ring directory.
 #[derive(Default, Deserialize, Serialize)]
 pub(crate) struct Totals {
-    /// The summed JSON statistics for each client name.
-    pub names: BTreeMap<String, Value>,
+    /// The summed counters for each client name.
+    #[serde(deserialize_with = "sums")]
+    pub names: BTreeMap<String, Figures>,
     /// The client's name for each of `names` that is one of several destinations.
     #[serde(default)]
     pub clients: BTreeMap<String, String>,
@@ -91,18 +91,24 @@ impl Totals {
 
     /// Adds the counters of an exited process, unless they were added before. This does not save
     /// the totals to disk.
-    pub(crate) fn add(&mut self, Ended { instance, name, client, snapshot }: Ended) {
+    pub(crate) fn add(&mut self, Ended { instance, name, client, figures }: Ended) {
         let instance = instance.to_string();
         let has_room = self.names.len() < NAMES_MAX || self.names.contains_key(&name);
         // Each run of `doctor` has a new name, which would leave a permanent series.
         if has_room && !doctor::is_client_name(&name) && !self.added.contains(&instance) {
             self.clients.extend(client.map(|client| (name.clone(), client)));
-            prometheus::add_ended(self.names.entry(name).or_default(), &snapshot);
+            self.names.entry(name).or_default().add(&figures);
             self.added.truncate(ADDED_MAX - 1);
             self.added.push_front(instance);
             self.revision = self.revision.saturating_add(1);
         }
     }
+}
+
+/// Reads [`Totals::names`]. Older exporters saved a null for a name without statistics.
+fn sums<'de, D: Deserializer<'de>>(input: D) -> Result<BTreeMap<String, Figures>, D::Error> {
+    let names = BTreeMap::<String, Option<Figures>>::deserialize(input)?;
+    Ok(names.into_iter().map(|(name, sums)| (name, sums.unwrap_or_default())).collect())
 }
 
 /// Returns whether exited processes have left statistics files in the ring directory `root` that
@@ -186,7 +192,7 @@ mod tests {
             instance: InstanceId([id; 16]),
             name: "job".to_owned(),
             client: None,
-            snapshot: json!({ "accepted": 5 }),
+            figures: serde_json::from_value(json!({ "accepted": 5 })).unwrap(),
         }
     }
 
@@ -197,7 +203,27 @@ mod tests {
         first.update(root.path(), true, || vec![job(1)]).unwrap();
         second.update(root.path(), true, || vec![job(1), job(2)]).unwrap();
         first.update(root.path(), true, Vec::new).unwrap();
-        assert_eq!([&first.names["job"]["accepted"], &second.names["job"]["accepted"]], [10, 10]);
+        assert_eq!([first.names["job"].accepted, second.names["job"].accepted], [10, 10]);
+    }
+
+    #[test]
+    fn the_losses_in_the_totals_of_an_older_exporter_are_kept() {
+        let root = tempfile::tempdir().unwrap();
+        let sums = json!({
+            "instance": "00", "arena_used_percent": 700, "arena_is_lost": false,
+            "dropped": { "quota": 1 }, "damaged": 2, "adopted_dropped": 4, "lost_at_close": 8,
+        });
+        // A process that had published nothing left a null.
+        let saved = json!({ "names": { "job": sums, "idle": null }, "added": [], "revision": 9 });
+        fs::create_dir(root.path().join(ENDED_DIR)).unwrap();
+        fs::write(root.path().join(ENDED_DIR).join(FILE), saved.to_string()).unwrap();
+
+        Totals::default().update(root.path(), true, || vec![job(1)]).unwrap();
+        let mut restarted = Totals::default();
+        restarted.update(root.path(), true, Vec::new).unwrap();
+
+        assert_eq!(restarted.names["job"].accepted, 5);
+        assert_eq!(restarted.names["job"].losses().total(), 15);
     }
 
     #[test]
@@ -206,7 +232,7 @@ mod tests {
         std::os::unix::fs::symlink(target.path(), root.path().join(ENDED_DIR)).unwrap();
         let mut totals = Totals::default();
         assert!(totals.update(root.path(), true, || vec![job(1)]).is_err());
-        assert_eq!(totals.names["job"]["accepted"], 5);
+        assert_eq!(totals.names["job"].accepted, 5);
         assert_eq!(fs::read_dir(target.path()).unwrap().count(), 0);
     }
 }

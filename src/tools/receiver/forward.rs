@@ -50,8 +50,8 @@ use crate::pipeline::relay;
 use crate::pipeline::relay::{DropCause, IngestError, Progress, Relay};
 use crate::primitives::end::End;
 use crate::primitives::ids::Moment;
-use crate::stats::Counters;
 use crate::stats::blocked::BlockedQueue;
+use crate::stats::{Counters, losses};
 use crate::tools::receiver::dedupe::DedupeWindow;
 use crate::tools::receiver::options::{Acknowledge, Options};
 use crate::tools::receiver::store::{AppendError, Appended, Incoming};
@@ -260,8 +260,7 @@ impl Forwarder {
     /// [`STALL_WARNING_AFTER`].
     pub(crate) fn obstacle(&mut self, now: Moment) -> Option<String> {
         let stats = self.counters.sender();
-        let dropped: u64 = stats.dropped.iter().map(|(_, count)| count).sum();
-        let ended = stats.delivered + stats.adopted_delivered + dropped + stats.adopted_dropped;
+        let ended = losses::sent_or_lost(&stats);
         let (since, ended_then) = self.last_progress;
         if stats.stored == 0 || ended != ended_then || since == Moment(0) {
             self.last_progress = (now, ended);

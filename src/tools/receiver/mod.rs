@@ -181,7 +181,7 @@ impl Observer {
     /// Returns the statistics since startup. Does not block.
     pub fn stats(&self) -> Stats {
         let forwarding = self.forwarding.as_ref();
-        let forwarded = forwarding.map(|relay| Forwarded::of(&relay.stats().sender));
+        let forwarded = forwarding.map(|relay| Forwarded::of(&relay.stats()));
         Stats { forwarded, ..self.counters.snapshot() }
     }
 

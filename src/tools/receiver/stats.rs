@@ -10,7 +10,7 @@ use std::time::Duration;
 use crate::primitives::ids::Moment;
 use crate::stats::health::RecentCounts;
 use crate::stats::problem::{Problem, ProblemKind};
-use crate::stats::{Counter, SenderStats};
+use crate::stats::{Counter, Snapshot};
 use crate::sys::sync::mutex::Mutex;
 use crate::tools::receiver::warnings::Warnings;
 
@@ -313,18 +313,18 @@ pub struct Stats {
 pub struct Forwarded {
     /// Records that the next hop acknowledged.
     pub delivered: u64,
-    /// Records that the relay dropped, for example because the next hop rejected them permanently.
+    /// Records that the relay has lost, for example because the next hop rejected them permanently.
     pub dropped: u64,
     /// Records awaiting delivery.
     pub stored: u64,
 }
 
 impl Forwarded {
-    pub(crate) fn of(sender: &SenderStats) -> Self {
-        let dropped: u64 = sender.dropped.iter().map(|(_, count)| count).sum();
+    pub(crate) fn of(stats: &Snapshot) -> Self {
+        let sender = &stats.sender;
         Self {
             delivered: sender.delivered + sender.adopted_delivered,
-            dropped: dropped + sender.adopted_dropped,
+            dropped: stats.lost_total(),
             stored: sender.stored,
         }
     }

@@ -114,7 +114,7 @@ class Logger:
         calls = self._client._count
         accepted = calls if self._client._failure is None else 0
         refused = {"unavailable": calls} if calls > accepted else {}
-        counts = {"accepted": accepted, "delivered": 0, "unconfirmed": accepted, "stored": 0}
+        counts = {"accepted": accepted, "delivered": 0, "unconfirmed": accepted, "stored": 0, "lost_total": 0}
         return {"instance": "", **counts, "refused": refused, "dropped": {}, "receivers": []}
 
     def health(self) -> list[dict[str, Any]]:

@@ -52,6 +52,7 @@ use crate::primitives::sort;
 use crate::primitives::vec_map::{VecMap, VecSet};
 use crate::primitives::warning::{Warning, WarningKind};
 use crate::stats::Counters;
+use crate::stats::losses::{LossReason, Losses, Scope};
 use crate::storage::spool::send_log::{EntryId, SavedBatch};
 use crate::storage::spool::{
     DropReason, Entry, Frame, QueueClass, QueueInfo, QueueKey, Queueing, Reader, Resolution,
@@ -245,8 +246,8 @@ pub(super) struct Backlog {
     order_hold: OrderHold,
     /// The number of records from adopted spools that this process has delivered.
     pub(super) adopted_delivered: u64,
-    /// The number of records from adopted spools that this process has dropped.
-    pub(super) adopted_dropped: u64,
+    /// The records from adopted spools that this process has dropped or found damaged.
+    pub(super) earlier_losses: Losses,
 }
 
 /// Methods that add, close, reopen and remove spools.
@@ -286,7 +287,7 @@ impl Backlog {
             affected: VecSet::new(),
             order_hold: OrderHold::new(settings),
             adopted_delivered: 0,
-            adopted_dropped: 0,
+            earlier_losses: Losses::default(),
         }
     }
 
@@ -955,7 +956,7 @@ impl Backlog {
         let count: u64 = resolved.iter().map(|records| records.end - records.start).sum();
         let adopted = if selection.spool == OWN { 0 } else { count };
         if let Resolution::Dropped(reason) = outcome {
-            self.adopted_dropped += adopted;
+            self.earlier_losses.add(Scope::EarlierRun, LossReason::Dropped(reason), adopted);
             *has_new_losses |= is_reported;
             let instance = source.slot.instance();
             for records in resolved.iter().filter(|_| is_reported).cloned() {
@@ -1016,12 +1017,19 @@ impl Backlog {
             if !spool.is_journaled {
                 spool.is_journaled = true;
                 let new = losses.journal.add_recovered(found, &source.lost_totals());
-                report_damage(&self.mailbox, &self.counters, source, &new);
+                let missing = report_damage(&self.mailbox, source, &new);
+                if missing > 0 {
+                    let at_close = source.lost_at_close().min(missing);
+                    let account = &mut self.earlier_losses;
+                    account.add(Scope::EarlierRun, LossReason::AtClose, at_close);
+                    account.add(Scope::EarlierRun, LossReason::Damaged, missing - at_close);
+                }
                 recovered.extend(new);
                 continue;
             }
             if *id != OWN {
-                report_damage(&self.mailbox, &self.counters, source, &found);
+                let damaged = report_damage(&self.mailbox, source, &found);
+                self.earlier_losses.add(Scope::EarlierRun, LossReason::Damaged, damaged);
             }
             if std::mem::take(&mut spool.has_new_losses) || !found.is_empty() {
                 for lost in source.lost_totals().into_iter().filter(|lost| lost.total > 0) {
@@ -1047,11 +1055,11 @@ impl Backlog {
     }
 }
 
-/// Counts and warns of the damaged records among the `losses` that were found in `orphan`.
-fn report_damage(mailbox: &Mailbox, counters: &Counters, orphan: &SpoolHandle, losses: &[Loss]) {
+/// Warns of the damaged records among the `losses` of `orphan`, and returns their number.
+fn report_damage(mailbox: &Mailbox, orphan: &SpoolHandle, losses: &[Loss]) -> u64 {
     let damaged = losses.iter().filter(|loss| loss.cause == Cause::Damaged);
     let count = damaged.map(|loss| loss.records.end - loss.records.start).sum();
-    counters.batch.adopted_damaged.add(count);
+
     // The survey has warned of an erased spool.
     if count > 0 && !orphan.slot.is_erased() {
         let message = format!(
@@ -1061,4 +1069,5 @@ fn report_damage(mailbox: &Mailbox, counters: &Counters, orphan: &SpoolHandle, l
         );
         mailbox.warn(Warning { kind: WarningKind::Dropped, count, message });
     }
+    count
 }

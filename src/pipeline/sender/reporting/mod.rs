@@ -143,9 +143,9 @@ impl Reporter {
         losses.take_back(topic, own_record(selection), reports);
         drop(losses);
         let backlog = &mut cx.backlog;
-        let adopted_dropped = backlog.adopted_dropped;
+        let earlier_losses = backlog.earlier_losses.clone();
         backlog.resolve(selection, Resolution::Dropped(DropReason::Rejected), true);
-        backlog.adopted_dropped = adopted_dropped;
+        backlog.earlier_losses = earlier_losses;
         let others = backlog.journal_losses().into_iter();
         self.new_losses
             .extend(others.filter(|it| it.cause != Cause::Dropped(DropReason::Rejected)));

@@ -6,7 +6,6 @@ use std::time::Duration;
 use crate::pipeline::sender::backlog::selection::OWN;
 use crate::pipeline::sender::context::SenderContext;
 use crate::pipeline::sender::reporting::ack_forecast::AckForecast;
-use crate::pipeline::sender::routers;
 use crate::pipeline::sender::routers::Router;
 use crate::pipeline::shared::flush_tracker::FlushTracker;
 use crate::ring::Arena;
@@ -54,8 +53,13 @@ impl Statistics {
             self.counters.record_notice(notice, message);
         }
         self.store_watermarks(cx);
+
+        let mut earlier_losses = cx.backlog.earlier_losses.clone();
+        earlier_losses.merge(&self.counters.batch.evicted_at_open.lock());
         let mut stats = self.stats_in_memory(cx, router);
+        stats.adopted_dropped = earlier_losses.total();
         let counts = self.add_spool_totals(cx, &mut stats);
+
         let blocked = router.blocked(cx);
         let wall_ms = cx.pool.wall_ms();
         let stuck = if router.is_online(cx) { &blocked[..] } else { &[] };
@@ -63,7 +67,10 @@ impl Statistics {
         let delivered = stats.delivered + stats.unconfirmed + stats.adopted_delivered;
         self.flush_tracker.set_progress(delivered, router.output_state(&stats.receivers));
         self.forecast_room(cx, delivered, &blocked);
+
         let delivery = Delivery {
+            failures: router.failures(cx, &stats.receivers),
+            earlier_losses,
             servers: cx.pool.conditions(|it| router.is_refused_by(cx.now, it)),
             is_on_standby: cx.pool.hosts.is_on_standby(),
             lag: cx.backlog.lag(wall_ms, |_| true),
@@ -94,9 +101,6 @@ impl Statistics {
             oldest_ms: oldest_ms.map_or(0, |it| it.try_into().unwrap_or(0)),
             adoption_done: backlog.is_adoption_done(),
             adopted_delivered: backlog.adopted_delivered,
-            adopted_dropped: backlog.adopted_dropped
-                + self.counters.batch.evicted_at_open.value()
-                + self.counters.batch.adopted_damaged.value(),
             tls_unverified: settings.tls.insecure_skip_verification,
             sasl_cleartext: settings.sasl.insecure_cleartext,
             ..cx.pool.stats()
@@ -139,7 +143,7 @@ impl Statistics {
         let latencies = cx.pool.balancer.ack_histogram();
         let due = self.ack_forecast.update(&cx.settings, cx.now, delivered, latencies);
         if let Some(due) = due
-            && blocked.iter().all(routers::is_merely_slow)
+            && blocked.iter().all(|queue| queue.is_slow_leader)
         {
             self.flush_tracker.expect_delivery_by(due);
         }

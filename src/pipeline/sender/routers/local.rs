@@ -22,8 +22,8 @@ use crate::pipeline::sender::reporting::events::ServerError;
 use crate::pipeline::shared::flush_tracker::OutputState;
 use crate::pipeline::shared::local_output::{BLOCKED, STALLED_AFTER, line_style};
 use crate::primitives::ids::{InstanceId, Moment};
-use crate::primitives::warning::CLOSED_PIPE;
 use crate::stats::ReceiverStats;
+use crate::stats::delivery::{FailureCause, ServerFailure};
 use crate::storage::slots::Slot;
 use crate::storage::spool::{BATCH_HEADER_BYTES, DropReason, Frame, Resolution};
 
@@ -34,6 +34,8 @@ const PROGRESS_INTERVAL: Duration = Duration::from_millis(50);
 const MAINTENANCE_INTERVAL: Duration = Duration::from_secs(5);
 /// Larger frames go to the writer thread, which then works while the batcher encodes the next.
 const AT_ONCE_BYTES_MAX: usize = 64 << 10;
+
+const CLOSED_PIPE: &str = "the reader has closed the pipe";
 
 /// The spool frame that the writer thread is working on.
 struct InFlight {
@@ -51,7 +53,10 @@ pub(crate) struct LocalRouter {
     retry_at: Moment,
     /// Whether this process is a relay, whose spool holds the batches of other producers.
     is_relay: bool,
+    /// Whether the latest failed write was to a standard stream without a reader.
     is_pipe_closed: bool,
+    /// Whether no record will ever be read again.
+    has_ended: bool,
     /// The style of the earlier run whose records were written last.
     former: Option<(InstanceId, LineStyle)>,
     pub(crate) stats: ReceiverStats,
@@ -69,6 +74,7 @@ impl LocalRouter {
             retry_at: Moment(0),
             is_relay,
             is_pipe_closed: false,
+            has_ended: false,
             former: None,
             stats: ReceiverStats { address, is_connected: true, ..ReceiverStats::default() },
         }
@@ -83,7 +89,7 @@ impl LocalRouter {
     pub(crate) fn dispatch(&mut self, cx: &mut SenderContext) {
         self.collect(cx);
         self.report_warnings(cx);
-        if self.is_pipe_closed {
+        if self.has_ended {
             return discard_all(cx);
         }
         if self.in_flight.is_none() && cx.settlements.is_empty() && cx.is_due(self.retry_at) {
@@ -94,6 +100,18 @@ impl LocalRouter {
         } else {
             self.maintain(cx);
         }
+    }
+
+    /// Returns the failure of an output whose reader has gone.
+    pub(super) fn closed_pipe(&self) -> Option<ServerFailure> {
+        if !self.is_pipe_closed && !self.has_ended {
+            return None;
+        }
+        Some(ServerFailure {
+            address: self.stats.address.clone(),
+            cause: FailureCause::ClosedPipe,
+            message: CLOSED_PIPE.to_owned(),
+        })
     }
 
     fn maintain(&mut self, cx: &mut SenderContext) {
@@ -258,8 +276,9 @@ impl LocalRouter {
             }
             Outcome::Failed(error) => {
                 cx.backlog.requeue(&selection);
+                self.is_pipe_closed = error.kind() == io::ErrorKind::BrokenPipe && !self.is_file();
                 if self.ends_output(cx, &error) {
-                    self.is_pipe_closed = true;
+                    self.has_ended = true;
                     self.record_outage(CLOSED_PIPE.to_owned());
                 } else {
                     self.fail(cx, error.to_string());

@@ -69,7 +69,7 @@ impl Harness {
             self.advance(BATCH_INTERVAL);
             let counters = &self.sender.counters;
             let stats = Snapshot { sender: counters.sender().clone(), ..Snapshot::default() };
-            let health = counters.assess(stats, self.network.now());
+            let health = counters.assess(stats, None, self.network.now());
             lag_max = lag_max.max(health.delivery.lag.unwrap_or_default());
             problems.extend(health.problems.iter().map(|problem| problem.kind));
         }

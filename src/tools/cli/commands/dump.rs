@@ -64,8 +64,8 @@ pub(crate) fn run(arguments: &Arguments) -> Result<Outcome, Box<dyn Error>> {
 
 fn judge(response: &Response) -> Result<&str, String> {
     match &response.answer {
-        Answer::Confirmed if response.control["dumped"] == true => {
-            match response.control["recorder_hidden_by"][0].as_str() {
+        Answer::Confirmed if response.control.dumped => {
+            match response.control.recorder_hidden_by.first() {
                 Some(reason) => Err(format!("shipping its records, but {reason}")),
                 None => Ok("shipping its records"),
             }

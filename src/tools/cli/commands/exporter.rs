@@ -9,12 +9,11 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 use std::{fs, thread};
 
-use serde_json::Value;
-
 use crate::record::line;
 use crate::storage::slots;
 use crate::sys::fs::file::create_private_directory;
 use crate::sys::sync::mutex::Mutex;
+use crate::tools::cli::figures::Figures;
 use crate::tools::cli::metrics::Kind::Gauge;
 use crate::tools::cli::metrics::{Format, Page, Sample};
 use crate::tools::cli::processes::{Ended, Process, Processes, RootId, State};
@@ -56,7 +55,7 @@ pub(crate) struct Arguments {
     dirs: Vec<PathBuf>,
 }
 
-struct Exporter {
+pub(crate) struct Exporter {
     processes: Processes,
     /// The totals of each ring directory, and whether their last update failed.
     totals: BTreeMap<RootId, (Totals, bool)>,
@@ -68,11 +67,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<Outcome, Box<dyn Error>> {
     // The statistics file of each process stays open.
     let _ = rlimit::increase_nofile_limit(rlimit::INFINITY);
     let is_service = arguments.listen.is_some() || arguments.textfile.is_some();
-    let mut exporter = Exporter {
-        processes: Processes::new(&arguments.dirs),
-        totals: BTreeMap::new(),
-        is_service,
-    };
+    let mut exporter = Exporter::new(&arguments.dirs, is_service);
     // Not an error: the first process to log creates the directory.
     if let Err(error) = processes::check_dirs(&arguments.dirs) {
         service::warn(&error);
@@ -164,6 +159,10 @@ fn add_clients(page: &mut Page, clients: BTreeMap<String, String>) {
 }
 
 impl Exporter {
+    pub(crate) fn new(dirs: &[PathBuf], is_service: bool) -> Self {
+        Self { processes: Processes::new(dirs), totals: BTreeMap::new(), is_service }
+    }
+
     fn has_waiting(&self) -> bool {
         let works = |id| self.totals.get(id).is_some_and(|(_, has_failed)| !has_failed);
         self.processes.roots.iter().any(|(id, root)| works(id) && totals::has_waiting(root))
@@ -204,12 +203,12 @@ impl Exporter {
         listed
     }
 
-    fn page(&mut self) -> Page {
+    pub(crate) fn page(&mut self) -> Page {
         let processes = self.collect();
         let exiting = self.processes.exiting(&processes);
-        let mut ended = BTreeMap::<&str, Vec<&Value>>::new();
+        let mut ended = BTreeMap::<&str, Vec<&Figures>>::new();
         let totals = self.totals.values().flat_map(|(totals, _)| &totals.names);
-        for (name, stats) in totals.chain(exiting.iter().map(|one| (&one.name, &one.snapshot))) {
+        for (name, stats) in totals.chain(exiting.iter().map(|one| (&one.name, &one.figures))) {
             ended.entry(name).or_default().push(stats);
         }
         let mut by_name = BTreeMap::<&str, Vec<&Process>>::new();
@@ -255,7 +254,7 @@ impl Exporter {
         ended.chain(current).collect()
     }
 
-    fn series<'a>(name: &'a str, processes: &[&'a Process], ended: Vec<&'a Value>) -> Series<'a> {
+    fn series<'a>(name: &'a str, processes: &[&'a Process], ended: Vec<&'a Figures>) -> Series<'a> {
         let (running, dead): (Vec<&Process>, Vec<&Process>) =
             processes.iter().partition(|one| one.state == State::Running);
         let owed = processes.iter().filter(|one| one.state != State::Adopted);
@@ -263,8 +262,8 @@ impl Exporter {
         Series {
             label: ("name", name),
             servers: running.iter().flat_map(|one| one.servers.clone()).collect(),
-            running: running.into_iter().map(|one| &one.snapshot).collect(),
-            ended: dead.into_iter().map(|one| &one.snapshot).chain(ended).collect(),
+            running: running.into_iter().map(|one| &one.figures).collect(),
+            ended: dead.into_iter().map(|one| &one.figures).chain(ended).collect(),
             waiting_since_ms: oldest.unwrap_or_default(),
             problems: processes.iter().flat_map(|one| &one.problems).collect(),
         }

@@ -112,7 +112,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<Outcome, Box<dyn Error>> {
     let directives = arguments.directives.as_ref();
     let change = Change::of(arguments);
     let is_final = |responses: &[Response]| {
-        responses.iter().all(|response| response.control["pending"] != true)
+        responses.iter().all(|response| !response.control.pending)
             && (responses.is_empty() || change.has_effect(responses))
     };
     let lowest = directives.and_then(Directives::lowest).unwrap_or(Threshold::OFF);
@@ -169,17 +169,15 @@ impl Change {
     /// Returns whether no framework stands in its way, and each rule matches in some process.
     fn has_effect(&self, responses: &[Response]) -> bool {
         let confirmed = || responses.iter().filter(|response| response.answer == Answer::Confirmed);
-        let is_followed =
-            |it: &Response| it.control["pending"] != true && texts(it, "hidden_by").is_empty();
-        let is_matched =
-            |name: &String| confirmed().any(|it| !texts(it, "unmatched").contains(&name.as_str()));
+        let is_followed = |it: &Response| !it.control.pending && it.control.hidden_by.is_empty();
+        let is_matched = |name: &String| confirmed().any(|it| !unmatched(it).contains(name));
         (!self.has_levels || confirmed().all(is_followed)) && self.selectors.iter().all(is_matched)
     }
 }
 
-/// Returns the array `name` in a process's response.
-fn texts<'a>(response: &'a Response, name: &str) -> Vec<&'a str> {
-    response.control[name].as_array().into_iter().flatten().filter_map(|it| it.as_str()).collect()
+/// Returns the rules that are known to match nothing in a process.
+fn unmatched(response: &Response) -> &[String] {
+    response.control.unmatched.as_deref().unwrap_or_default()
 }
 
 /// Returns a line for each of the `active` requests.
@@ -203,8 +201,10 @@ fn summary<'a>(
 }
 
 fn describe(response: &Response, has_changes: bool, change: &Change) -> String {
-    let setting = |key: &str| Some(format!("{key}={}", response.control[key].as_str()?));
-    let settings = Vec::from_iter([LEVEL, RATE_MAX].into_iter().filter_map(setting)).join(" ");
+    let level = response.control.level.iter().map(|value| format!("{LEVEL}={value}"));
+    let rate_max = response.control.rate_max.iter().map(|value| format!("{RATE_MAX}={value}"));
+    let settings = Vec::from_iter(level.chain(rate_max)).join(" ");
+
     let has_rules = !change.selectors.is_empty();
     match &response.answer {
         Answer::Confirmed if has_changes => effect(response, &settings),
@@ -222,17 +222,17 @@ fn describe(response: &Response, has_changes: bool, change: &Change) -> String {
 
 /// Describes a process that has confirmed its `settings`.
 fn effect(response: &Response, settings: &str) -> String {
-    let mut faults = Vec::from_iter(texts(response, "hidden_by").into_iter().map(str::to_owned));
-    if response.control["pending"] == true {
+    let mut faults = response.control.hidden_by.clone();
+    if response.control.pending {
         faults.push("its logging framework has not followed".to_owned());
     }
-    let unmatched = texts(response, "unmatched");
+    let unmatched = unmatched(response);
     if !unmatched.is_empty() {
         let names = unmatched.join(", ");
         faults
             .push(format!("no known logger or file matches {names}; `logdrive sites` lists names"));
     }
-    if !response.control["unmatched"].is_array() {
+    if response.control.unmatched.is_none() {
         faults.push("its version of logdrive cannot check the effect".to_owned());
     }
     match faults.is_empty() {

@@ -10,6 +10,7 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::Duration;
 
 use crate::record::HEAD_BYTES;
+use crate::stats::losses::Losses;
 use crate::tools::cli::summary::Summary;
 use crate::{Client, Code, Severity};
 
@@ -113,7 +114,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<Outcome, Box<dyn Error>> {
     let mut is_good = is_whole && opened.is_whole && !has_given_up;
     for (name, _) in config.additional_destinations()? {
         let stats = client.destination_stats(name).unwrap_or_default();
-        let summary = Summary::of(&stats, summary.seconds);
+        let summary = Summary::of(&stats, Losses::of(&stats), summary.seconds);
         stdio::remark(format_args!("destination {name}: {}", summary.text()));
         is_good &= matches!(summary.outcome(), Outcome::Good);
     }

@@ -17,9 +17,9 @@ use crate::config::Settings;
 use crate::pipeline::relay::{Discarded, Incoming, IngestError, RejectionMode, Relay};
 use crate::primitives::clock::Clock;
 use crate::primitives::ids::Moment;
-use crate::primitives::loss::DropReason;
 use crate::primitives::plural::counted;
 use crate::stats::Counters;
+use crate::stats::losses::{self, Losses, Scope};
 use crate::storage::slots;
 use crate::sys::signal::signals;
 use crate::tools::cli::summary::Summary;
@@ -82,7 +82,8 @@ pub(crate) fn run(root: &Path, options: &Options<'_>) -> Result<Outcome, Box<dyn
     while !replay.is_done() && replay.wait() {}
     let (counters, outcomes) = (replay.relay.counters(), replay.relay.discard());
     let stats = snapshot(&counters, replay.read);
-    if has_losses(&stats) {
+    let losses = Losses::of(&stats);
+    if has_unsaved(&losses, &stats) {
         is_good = false;
         stdio::remark(format_args!(
             "kept all dead letters: some failed records could not be identified or saved"
@@ -92,7 +93,8 @@ pub(crate) fn run(root: &Path, options: &Options<'_>) -> Result<Outcome, Box<dyn
             is_good &= remove_resolved(catalogue, sent, &outcomes);
         }
     }
-    let summary = Summary::of(&stats, replay.clock.moment().since(replay.start).as_secs_f64());
+    let seconds = replay.clock.moment().since(replay.start).as_secs_f64();
+    let summary = Summary::of(&stats, losses, seconds);
     if options.as_json {
         stdio::print(&json::line(&summary)?)?;
     } else {
@@ -177,12 +179,8 @@ impl Replay {
 
     /// Sleeps briefly. Returns false after a signal or the deadline.
     fn wait(&mut self) -> bool {
-        let (now, stats) = (self.clock.moment(), self.stats());
-        let sender = &stats.sender;
-        let resolved = sender.delivered
-            + sender.adopted_delivered
-            + sender.unconfirmed
-            + stats.dropped_total();
+        let now = self.clock.moment();
+        let resolved = losses::sent_or_lost(&self.stats().sender);
         if resolved != self.progress.0 {
             self.progress = (resolved, now);
         }
@@ -245,8 +243,7 @@ fn snapshot(counters: &Counters, (accepted, bytes_in): (u64, u64)) -> Snapshot {
 
 /// Returns whether the replay lost records, that is, neither delivered them nor saved them as new
 /// dead letters.
-fn has_losses(stats: &Snapshot) -> bool {
-    let saved = [DropReason::Rejected, DropReason::TooLarge].map(DropReason::name);
-    stats.sender.dropped.iter().any(|(reason, _)| !saved.contains(reason))
-        || stats.sender.damaged + stats.dead_letters_lost > 0
+fn has_unsaved(losses: &Losses, stats: &Snapshot) -> bool {
+    let mut own = losses.iter().filter(|(kind, _)| kind.scope == Scope::ThisRun);
+    stats.dead_letters_lost > 0 || own.any(|(kind, _)| !kind.reason.is_rejection())
 }

@@ -3,10 +3,10 @@
 //! The metric names are a stable interface, listed in docs/metrics.md.
 
 mod exposition;
-mod history;
+pub(super) mod history;
 mod own;
 mod plot;
-mod web;
+pub(super) mod web;
 
 use std::convert::Infallible;
 use std::net::SocketAddr;

@@ -18,6 +18,7 @@ use crate::tools::cli::metrics::history::History;
 const LINES_MAX: usize = 8;
 /// The maximum number of problems shown as banners on the page. The most serious are shown.
 const BANNERS_MAX: usize = 20;
+const LOST: &str = "records_lost_total";
 const OF_RECEIVERS: &str = "receiver_bytes_total";
 /// The metrics in which each destination of a client counts its own copy of a record.
 const OF_COPIES: [&str; 2] = ["records_accepted_total", "records_delivered_total"];
@@ -71,10 +72,8 @@ const CHARTS: &[Chart] = &[
         shown: Shown::Events,
         metrics: &[
             ("records_refused_total", "refused"),
-            ("records_dropped_total", "lost"),
-            ("records_damaged_total", "damaged"),
+            (LOST, "lost"),
             ("refused_total", "refused"),
-            ("forward_dropped_total", "lost"),
         ],
     },
     Chart {
@@ -185,12 +184,27 @@ fn status(page: &Page) -> String {
         ("Servers", String::from_iter(servers)),
         ("Files and console", outputs.collect()),
         ("Sources", sources.collect()),
+        ("Lost records", lost_badges(page)),
     ] {
         if !badges.is_empty() {
             html += &format!("<p><b>{title}</b>{badges}</p>");
         }
     }
     html
+}
+
+/// The total of each name that has lost records. The chart has only the losses of its period.
+fn lost_badges(page: &Page) -> String {
+    let mut totals = BTreeMap::<&str, f64>::new();
+    let families = page.families().iter().filter(|family| family.name == LOST);
+    for stored in families.flat_map(|family| &family.values).filter(|it| it.value > 0.0) {
+        let name = stored.labels.first().map_or("", |(_, value)| value);
+        // A sidecar's or relay's first destination has an empty label.
+        let name = if name.is_empty() { "main" } else { name };
+        *totals.entry(name).or_default() += stored.value;
+    }
+
+    totals.iter().map(|(name, total)| badge("down", name, &total.to_string())).collect()
 }
 
 /// Returns whether an address in the statistics is that of a file or a standard stream.

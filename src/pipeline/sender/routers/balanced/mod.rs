@@ -904,7 +904,7 @@ impl BalancedRouter {
                 continue;
             }
             let server = flight.attempt.server;
-            let reason = cx.pool.failures.get(&cx.pool.label(server)).cloned().unwrap_or_default();
+            let reason = cx.pool.last_failure(&cx.pool.label(server)).unwrap_or_default();
             let answer =
                 Answer::Retriable(Retriable::new(RetryHint::Reconnect, Scope::Server, reason));
             let request_batches = batches[&flight.lane];
@@ -924,6 +924,7 @@ impl BalancedRouter {
                 partition: None,
                 cause: cause.clone(),
                 blocked_for: cx.now.since(*since),
+                is_slow_leader: false,
             });
         }
         blocked

@@ -70,6 +70,7 @@
 //!   1 s on, `last_failure` says so.
 
 mod cluster;
+mod obstacle;
 mod partition;
 mod partitions;
 mod run_queue;
@@ -90,6 +91,7 @@ use crate::pipeline::sender::connections::load_balancer::LaneState;
 use crate::pipeline::sender::context::{Rejection, SenderContext};
 use crate::pipeline::sender::payload::{BuildError, Payload, UnpackedFrame, window};
 use crate::pipeline::sender::routers::batch::{Encoding, PendingBatch};
+use crate::pipeline::sender::routers::partitioned::obstacle::{set_failure, set_slow_leader};
 use crate::pipeline::sender::routers::producer::{Idempotence, ProducerIdManager};
 use crate::pipeline::sender::routers::retry;
 use crate::pipeline::sender::routers::retry::{DENIED_PAUSE, NO_TIME, Verdict};
@@ -164,8 +166,6 @@ const TOGETHER_BYTES_MIN: usize = 16 << 10;
 const CANDIDATES_MIN: usize = 16;
 const NO_LEADER: &str = "the partition has no leader";
 const LEADER_UNREACHABLE: &str = "the leader of the partition is unreachable";
-const LEADER_SLOW: &str =
-    "acknowledgements are late; the leader may wait for its replicas, or it or the link is slow";
 const NO_IDEMPOTENCE: &str = "sending without idempotence, so a retry can duplicate records";
 const NEVER_ANSWERED: &str = "the connection closes whenever this record is sent; it probably \
     exceeds the broker's limit on requests";
@@ -331,7 +331,7 @@ impl PartitionedRouter {
                 let new_id = new.id.as_deref().unwrap_or_default();
                 let reason = format!("the URL now leads to cluster {new_id}, not {known_id}");
                 for it in &new.topics {
-                    cx.report_error(lane, &it.name, &reason, true);
+                    cx.report_error(lane, &it.name, &reason);
                 }
                 cx.notices.insert(Notice::ClusterChange, format!("{reason}; records now go there"));
                 for topic in self.topics.values_mut() {
@@ -356,7 +356,7 @@ impl PartitionedRouter {
                 && topic.has_records
                 && cx.now.since(*since) >= CREATION_TIME
             {
-                cx.report_error(lane, &topic.name, reason, true);
+                cx.report_error(lane, &topic.name, reason);
             }
         }
         self.checks_origins = true;
@@ -384,20 +384,16 @@ impl PartitionedRouter {
                 partitions.filter_map(|it| Some((Some(it.index), it.failure.as_ref()?)));
             let all = topic.failure.iter().map(|failure| (None, failure)).chain(partitions);
             let count = if topic.failure.is_some() { 1 } else { BLOCKED_QUEUES_MAX };
-            blocked.extend(all.take(count).map(|(partition, (since, cause))| BlockedQueue {
+            blocked.extend(all.take(count).map(|(partition, obstacle)| BlockedQueue {
                 topic: topic.name.to_string(),
                 partition,
-                cause: cause.clone(),
-                blocked_for: cx.now.since(*since),
+                cause: obstacle.cause.clone(),
+                blocked_for: cx.now.since(obstacle.since),
+                is_slow_leader: obstacle.is_slow_leader,
             }));
         }
         blocked
     }
-}
-
-/// Whether `queue` waits only for the response of a leader that is still connected.
-pub(crate) fn is_merely_slow(queue: &BlockedQueue) -> bool {
-    queue.cause == LEADER_SLOW
 }
 
 fn is_wanted(topic: &Topic, now: Moment) -> bool {
@@ -414,12 +410,6 @@ fn close_if_silent(cx: &mut SenderContext, lane: LaneId) {
 }
 
 /// Records the cause of a failure, and keeps the time of the first failure since the last success.
-fn set_failure(failure: &mut Option<(Moment, String)>, now: Moment, cause: &str) {
-    if failure.as_ref().is_none_or(|(_, known)| known != cause) {
-        *failure = Some((failure.take().map_or(now, |(since, _)| since), cause.to_owned()));
-    }
-}
-
 /// Methods that form batches and send them.
 impl PartitionedRouter {
     /// Sends batches until the lanes are full or nothing is left.
@@ -554,12 +544,12 @@ impl PartitionedRouter {
             }
             if !is_reachable {
                 self.needs_metadata = true;
-                let cause = match partition.leader {
-                    None => NO_LEADER,
-                    Some(_) if is_slow => LEADER_SLOW,
-                    Some(_) => LEADER_UNREACHABLE,
-                };
-                set_failure(&mut partition.failure, cx.now, cause);
+                let failure = &mut partition.failure;
+                match partition.leader {
+                    None => set_failure(failure, cx.now, NO_LEADER),
+                    Some(_) if is_slow => set_slow_leader(failure, cx.now),
+                    Some(_) => set_failure(failure, cx.now, LEADER_UNREACHABLE),
+                }
             }
             if is_waiting || !is_open {
                 partition.requeue_buffered(&mut cx.backlog, &keyed);
@@ -576,7 +566,7 @@ impl PartitionedRouter {
             Some((TopicState::Missing(reason) | TopicState::Refused(reason), _)) => {
                 set_failure(&mut topic.failure, cx.now, reason);
             }
-            _ if !is_led && has_slow_leader => set_failure(&mut topic.failure, cx.now, LEADER_SLOW),
+            _ if !is_led && has_slow_leader => set_slow_leader(&mut topic.failure, cx.now),
             _ if !is_led => {
                 set_failure(&mut topic.failure, cx.now, "no leader of the topic is reachable")
             }

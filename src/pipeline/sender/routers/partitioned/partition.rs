@@ -64,6 +64,7 @@ use crate::pipeline::sender::backlog::selection::{OWN, Position, Selection};
 use crate::pipeline::sender::backoff::RETRY;
 use crate::pipeline::sender::context::SenderContext;
 use crate::pipeline::sender::routers::batch::{Encoding, PendingBatch};
+use crate::pipeline::sender::routers::partitioned::obstacle::Obstacle;
 use crate::pipeline::sender::routers::partitioned::run_queue::{KeyedRun, RunQueue};
 use crate::pipeline::sender::routers::producer::{Idempotence, Sequence};
 use crate::primitives::ids::{EndpointId, LaneId, Moment};
@@ -271,7 +272,7 @@ pub(super) struct Partition {
     /// How often such responses have had the connection replaced since the last acknowledgement.
     pub(super) reconnects: u32,
     /// When the partition began to fail, and the latest error.
-    pub(super) failure: Option<(Moment, String)>,
+    pub(super) failure: Option<Obstacle>,
     /// The ID of this partition's latest send attempt, plus a constant. IDs increase, so the lowest
     /// value marks the least recently used partition, which is preferred for batches without keys.
     pub(super) used_at: u64,

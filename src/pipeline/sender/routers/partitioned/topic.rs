@@ -16,6 +16,7 @@ use crate::pipeline::sender::backlog::Offer;
 use crate::pipeline::sender::connections::hosts::broker_endpoint;
 use crate::pipeline::sender::context::SenderContext;
 use crate::pipeline::sender::payload::UnpackedFrame;
+use crate::pipeline::sender::routers::partitioned::obstacle::Obstacle;
 use crate::pipeline::sender::routers::partitioned::partition::Partition;
 use crate::pipeline::sender::routers::partitioned::partitions::Partitions;
 use crate::pipeline::sender::routers::partitioned::run_queue::{KeyedRun, RUN_BYTES};
@@ -71,7 +72,7 @@ pub(super) struct Topic {
     /// While the broker denies writes, the time at which one batch is sent as a probe.
     pub(super) probe_at: Option<Moment>,
     /// When the whole topic became unwritable, and the latest error.
-    pub(super) failure: Option<(Moment, String)>,
+    pub(super) failure: Option<Obstacle>,
     /// Whether the topic's message format is too old for sequence numbers.
     pub(super) is_unnumbered: bool,
     pub(super) time_rule: Option<TimeRule>,

@@ -164,7 +164,7 @@ pub(crate) fn is_too_large(answer: &Answer, inputs: &RetryInputs) -> bool {
 pub(crate) fn observe(batch: &PendingBatch, answer: &Answer, inputs: &RetryInputs) -> Observation {
     let state = &batch.retry;
     let observation = match answer {
-        Answer::Delivered(_) | Answer::Written | Answer::Partial { .. } => {
+        Answer::Delivered(_) | Answer::Written | Answer::Partial { .. } | Answer::WebPage => {
             let has_failed = state.suspicion.own_failures > 0;
             if has_failed { Observation::Recovered } else { Observation::Accepted }
         }
@@ -199,6 +199,7 @@ pub(crate) fn decide(batch: &mut PendingBatch, answer: Answer, inputs: &RetryInp
     match answer {
         Answer::Delivered(offset) => Verdict::Delivered(offset),
         Answer::Written => Verdict::Unconfirmed,
+        Answer::WebPage => Verdict::Partial(0),
         Answer::Partial { rejected, .. } => Verdict::Partial(rejected),
         Answer::Itemized(errors) => items::decide(batch, &errors, inputs),
         Answer::Regroup(batches_max) => Verdict::Regroup(batches_max),

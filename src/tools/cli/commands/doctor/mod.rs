@@ -362,7 +362,7 @@ fn send(findings: &mut Findings, client: &Client, timeout: Duration, is_stopping
     }
     let stats = client.stats();
     match flushed {
-        _ if stats.dropped_total() > 0 => {
+        _ if stats.lost_total() > 0 => {
             findings
                 .bad(format!("the test record was rejected: {}", stats.sender.delivery_errors()));
         }

@@ -88,7 +88,7 @@ pub(super) fn run(
     }
     let mut summary = delivered.summary;
     summary.stored = 0;
-    summary.add_dropped(DropReason::Discarded.name(), records);
+    summary.add_dropped(DropReason::Discarded, records);
     Ok(summary)
 }
 

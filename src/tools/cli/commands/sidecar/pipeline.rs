@@ -253,7 +253,8 @@ impl Pipeline {
         self.poll();
         let uncommitted = self.queue.close();
         let seconds = self.clock.moment().since(self.started_at).as_secs_f64();
-        let mut summary = Summary::of(&self.client.stats(), seconds);
+        let health = self.client.main_health();
+        let mut summary = Summary::of(&health.stats, health.losses, seconds);
         summary.stored = summary.stored.saturating_sub(uncommitted);
         let log = if is_delivered { service::info } else { service::warn };
         match self.name.as_str() {

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use serde_json::Value;
-
 use super::stranded::StrandedSpools;
 use crate::Client;
+use crate::stats::Health;
+use crate::tools::cli::figures::Figures;
 use crate::tools::cli::metrics::{Kind, Page, Sample};
 use crate::tools::cli::prometheus;
 use crate::tools::cli::prometheus::Series;
@@ -36,17 +36,6 @@ impl PipelineView {
         ("destination", &self.name)
     }
 
-    fn stats(&self) -> Value {
-        let mut stats = self.client.stats();
-        // Prometheus sees the first increase of a counter only if it has seen the zero.
-        for reason in Refusal::ALL.map(Refusal::name) {
-            if stats.refused.iter().all(|(known, _)| *known != reason) {
-                stats.refused.push((reason, 0));
-            }
-        }
-        serde_json::from_str(&stats.to_json()).unwrap_or_default()
-    }
-
     /// The sources that cannot work, each with its cause.
     pub(super) fn failed_sources(&self) -> Vec<String> {
         self.sources()
@@ -64,11 +53,20 @@ impl PipelineView {
     }
 }
 
+fn figures(health: &Health) -> Figures {
+    let mut figures = Figures::of(health);
+    // Prometheus sees the first increase of a counter only if it has seen the zero.
+    for reason in Refusal::ALL {
+        figures.refused.entry(reason.name().to_owned()).or_default();
+    }
+    figures
+}
+
 /// The metrics of all destinations.
 pub(super) fn page(sidecar: &SidecarView) -> Page {
     let views = sidecar.pipelines.as_slice();
-    let stats: Vec<Value> = views.iter().map(PipelineView::stats).collect();
     let health: Vec<_> = views.iter().map(|one| one.client.main_health()).collect();
+    let stats: Vec<_> = health.iter().map(figures).collect();
     let stranded: Vec<_> = views.iter().map(|one| one.stranded.current()).collect();
     let mut series = Vec::new();
     for (index, one) in views.iter().enumerate() {

@@ -6,10 +6,10 @@ use crate::config::Destination;
 use crate::record::line;
 use crate::stats::ANSWER_SECONDS;
 use crate::stats::delivery::Condition;
-use serde_json::Value;
 
 use crate::tools::cli::commands::top::row::Row;
-use crate::tools::cli::json::{by_reason, number};
+use crate::tools::cli::figures::{Counts, ServerFigures};
+use crate::tools::cli::published::UnreadFiles;
 use crate::tools::cli::{sites, units};
 
 /// The maximum number of call sites shown in the detail view of a process.
@@ -17,48 +17,45 @@ const SITES_MAX: usize = 5;
 
 /// Returns the lines that describe the process, its losses by reason and its servers.
 pub(crate) fn lines(row: &Row) -> Vec<String> {
-    let (process, snapshot) = (&row.process, &row.process.snapshot);
+    let process = &row.process;
+    let figures = &process.figures;
     let pid = process.pid.map_or("-".to_owned(), |pid| pid.to_string());
     let destination =
         process.destination.as_ref().map_or("unknown".to_owned(), ToString::to_string);
-    let count = |name: &str| units::count(number(snapshot, name) as f64);
     let mut lines = vec![
         format!("{}, PID {pid}, instance {}", process.name, process.instance),
         format!("destination: {destination}"),
         String::new(),
         format!(
             "accepted {}, delivered {}, waiting {} ({} bytes)",
-            count("accepted"),
-            count("delivered"),
+            units::count(figures.accepted as f64),
+            units::count(figures.delivered as f64),
             units::count(process.waiting.records as f64),
             units::count(process.waiting.bytes as f64),
         ),
     ];
     lines.extend(process.problems.iter().map(|problem| format!("problem: {}", problem.sentence())));
-    for (title, name) in
-        [("refused", "refused"), ("dropped", "dropped"), ("unrecovered spools", "slots_left")]
-    {
-        let reasons = by_reason(snapshot, name).into_iter();
-        let reasons: Vec<String> =
-            reasons.map(|(reason, count)| format!("{reason} {count}")).collect();
-        if !reasons.is_empty() {
-            lines.push(format!("{title}: {}", reasons.join(", ")));
+
+    lines.extend(by_reason("refused", &figures.refused));
+    for (kind, records) in figures.losses().iter() {
+        lines.push(format!("lost ({kind}): {records}"));
+    }
+    lines.extend(by_reason("unrecovered spools", &figures.slots_left));
+
+    lines.extend(answers(&figures.answers));
+    for failure in [&figures.credentials_failure, &figures.discovery_failure] {
+        if !failure.is_empty() {
+            lines.push(failure.clone());
         }
     }
-    if let Some(text) = answers(&snapshot["answers"]) {
-        lines.push(text);
-    }
-    for trouble in ["credentials_failure", "discovery_failure"] {
-        let text = snapshot[trouble].as_str().unwrap_or_default();
-        lines.extend((!text.is_empty()).then(|| text.to_owned()));
-    }
-    lines.extend(files(&process.unread));
+    lines.extend(process.unread.iter().flat_map(files));
     let is_local = process.destination.as_ref().is_some_and(Destination::is_local);
     lines.extend(receivers(
         if is_local { "OUTPUT" } else { "SERVER" },
-        snapshot["receivers"].as_array().map_or(&[], Vec::as_slice),
+        &figures.receivers,
         &process.servers,
     ));
+
     let mut lines = Vec::from_iter(lines.iter().map(|line| line::plain(line.as_bytes())));
     if !process.sites.is_empty() {
         lines.push(String::new());
@@ -67,9 +64,14 @@ pub(crate) fn lines(row: &Row) -> Vec<String> {
     lines
 }
 
+fn by_reason(title: &str, counts: &Counts) -> Option<String> {
+    let reasons = Vec::from_iter(counts.iter().map(|(reason, count)| format!("{reason} {count}")));
+    (!reasons.is_empty()).then(|| format!("{title}: {}", reasons.join(", ")))
+}
+
 /// Describes the median and tail latency of acknowledgements.
-fn answers(answers: &Value) -> Option<String> {
-    let batches = ANSWER_SECONDS.map(|bound| (bound, number(answers, bound)));
+fn answers(answers: &Counts) -> Option<String> {
+    let batches = ANSWER_SECONDS.map(|bound| (bound, answers.get(bound).copied().unwrap_or(0)));
     let all: u64 = batches.iter().map(|(_, batches)| batches).sum();
     let within = |share: f64| {
         let mut sum = 0;
@@ -87,29 +89,28 @@ fn answers(answers: &Value) -> Option<String> {
 }
 
 /// Describes a sidecar's unread input.
-fn files(unread: &Value) -> Vec<String> {
-    let (files, bytes) = (number(unread, "files"), number(unread, "bytes"));
+fn files(unread: &UnreadFiles) -> Vec<String> {
+    let UnreadFiles { files, bytes, .. } = *unread;
     if files == 0 {
         return Vec::new();
     }
     let mut lines =
         vec![format!("tailing {files} files, {} bytes unread", units::count(bytes as f64))];
-    lines.extend(unread["largest"].as_array().into_iter().flatten().map(|file| {
-        let path = file["path"].as_str().unwrap_or_default();
-        format!("{:>9} {path}", units::count(number(file, "bytes") as f64))
-    }));
+    for file in &unread.largest {
+        lines.push(format!("{:>9} {}", units::count(file.bytes as f64), file.path));
+    }
     lines
 }
 
 fn receivers(
     title: &str,
-    receivers: &[Value],
+    receivers: &[ServerFigures],
     conditions: &BTreeMap<String, Condition>,
 ) -> Vec<String> {
     if receivers.is_empty() {
         return Vec::new();
     }
-    let bytes: u64 = receivers.iter().map(|one| number(one, "bytes")).sum();
+    let bytes: u64 = receivers.iter().map(|one| one.bytes).sum();
     let mut lines = vec![
         String::new(),
         format!(
@@ -118,16 +119,16 @@ fn receivers(
         ),
     ];
     lines.extend(receivers.iter().map(|one| {
-        let address = one["address"].as_str().unwrap_or_default();
-        let share = number(one, "bytes") as f64 * 100.0 / bytes.max(1) as f64;
+        let address = &one.address;
+        let share = one.bytes as f64 * 100.0 / bytes.max(1) as f64;
         format!(
             "{:25} {:8} {:>7} {:>6} {:>8}  {}",
             address,
             conditions.get(address).map_or("", |condition| condition.name()),
-            units::count(number(one, "records") as f64),
+            units::count(one.records as f64),
             format!("{share:.0} %"),
-            units::count(number(one, "failures") as f64),
-            one["last_failure"].as_str().unwrap_or_default(),
+            units::count(one.failures as f64),
+            one.last_failure,
         )
     }));
     lines

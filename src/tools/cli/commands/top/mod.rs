@@ -1,9 +1,9 @@
 //! `logdrive top`: shows the throughput and backlog of the processes on this host.
 
 mod detail;
-mod row;
+pub(crate) mod row;
 mod screen;
-mod table;
+pub(crate) mod table;
 mod wrap;
 
 use std::collections::BTreeMap;
@@ -83,7 +83,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<Outcome, Box<dyn Error>> {
 }
 
 fn as_json(rows: &[&Row]) -> String {
-    let processes = rows.iter().map(|Row { process, rates, .. }| {
+    let processes = rows.iter().map(|Row { process, rates, lost, .. }| {
         let state = match process.state {
             State::Running => "running",
             State::Orphaned | State::Adopted => "left",
@@ -102,13 +102,14 @@ fn as_json(rows: &[&Row]) -> String {
             "problems": problems,
             "accepted_per_second": rates.map(|rates| rates.accepted),
             "delivered_per_second": rates.map(|rates| rates.delivered),
+            "lost_total": lost,
             "waiting_records": process.waiting.records,
             "waiting_bytes": process.waiting.bytes,
             "oldest_ms": process.waiting.oldest_ms,
             "waiting_since_ms": process.waiting.since_ms,
             "servers": BTreeMap::from_iter(servers),
             "unread": process.unread,
-            "figures": process.snapshot,
+            "figures": process.figures_json,
             "sites": process.sites,
             "suppressed": process.suppressed,
         })

@@ -4,7 +4,6 @@ use std::collections::HashMap;
 
 use crate::InstanceId;
 
-use crate::tools::cli::json::{by_reason, number};
 use crate::tools::cli::processes::{Process, Processes, State};
 
 /// Records per second.
@@ -20,7 +19,7 @@ pub(crate) struct Row {
     /// `None` before the second sample, and if the process publishes no statistics.
     pub rates: Option<Rates>,
     pub refused: u64,
-    pub dropped: u64,
+    pub lost: u64,
 }
 
 /// One sample of a process's counters.
@@ -64,11 +63,10 @@ impl Rows {
                     None => None,
                 };
                 self.before.insert(process.instance, (counted, rates));
-                let lost = |kind: &str| by_reason(&process.snapshot, kind).values().sum();
                 Row {
                     rates: rates.filter(|_| process.state == State::Running),
-                    refused: lost("refused"),
-                    dropped: lost("dropped") + number(&process.snapshot, "damaged"),
+                    refused: process.figures.refused_total(),
+                    lost: process.figures.losses().total(),
                     process,
                 }
             })
@@ -78,11 +76,10 @@ impl Rows {
 
 impl Counted {
     fn of(process: &Process) -> Self {
-        let snapshot = &process.snapshot;
         Self {
             at_ms: process.written_ms,
-            accepted: number(snapshot, "accepted"),
-            delivered: number(snapshot, "delivered") + number(snapshot, "adopted_delivered"),
+            accepted: process.figures.accepted,
+            delivered: process.figures.delivered_total(),
         }
     }
 

@@ -8,7 +8,6 @@ use crate::stats::problem::{Problem, ProblemKind};
 
 use crate::tools::cli::commands::top::row::Row;
 use crate::tools::cli::commands::top::wrap::wrap;
-use crate::tools::cli::json::number;
 use crate::tools::cli::processes::{Process, State};
 use crate::tools::cli::{processes, units};
 
@@ -38,7 +37,7 @@ const COLUMNS: [Column; 9] = [
     Column { title: "IN/s", width: 6, cell: |row, _| rate(row.rates.map(|rates| rates.accepted)) },
     Column { title: "OUT/s", width: 6, cell: |row, _| rate(row.rates.map(|r| r.delivered)) },
     Column { title: "REFUSED", width: 7, cell: |row, _| whole(row.refused) },
-    Column { title: "LOST", width: 6, cell: |row, _| whole(row.dropped) },
+    Column { title: "LOST", width: 6, cell: |row, _| whole(row.lost) },
     Column { title: "WAITING", width: 7, cell: |row, _| whole(row.process.waiting.records) },
     Column { title: "LAG", width: 7, cell: behind },
     Column { title: "SPOOL", width: 5, cell: spool },
@@ -163,7 +162,7 @@ fn totals(rows: &[&Row], now_ms: u64) -> [String; 2] {
             once(|row| row.rates.map_or(0.0, |rates| rates.delivered)),
             once(|row| row.process.waiting.records as f64),
             sum(|row| row.refused as f64),
-            sum(|row| row.dropped as f64),
+            sum(|row| row.lost as f64),
         ),
     ]
 }
@@ -218,7 +217,7 @@ fn behind(row: &Row, now_ms: u64) -> (String, f64) {
 }
 
 fn spool(row: &Row, _now_ms: u64) -> (String, f64) {
-    match number(&row.process.snapshot, "spool_bytes_max") {
+    match row.process.figures.spool_bytes_max {
         0 => ("-".to_owned(), -1.0),
         bytes_max => {
             let percent = row.process.waiting.bytes as f64 * 100.0 / bytes_max as f64;

@@ -124,7 +124,11 @@ fn outcome(answer: &Answer, pending: &BalancedBatch, is_slow: bool) -> Option<Ou
         {
             Outcome::Failed
         }
-        Answer::Delivered(_) | Answer::Written | Answer::Itemized(_) | Answer::Partial { .. } => {
+        Answer::Delivered(_)
+        | Answer::Written
+        | Answer::Itemized(_)
+        | Answer::Partial { .. }
+        | Answer::WebPage => {
             if is_slow {
                 Outcome::AcceptedSlowly
             } else {

@@ -61,7 +61,15 @@ public final class Stats {
     return value("delivered");
   }
 
-  /** Returns the number of accepted records that were dropped. See {@code dropped.<reason>}. */
+  /**
+   * Returns the number of accepted records that were lost for any reason, including those that
+   * earlier runs have left. A truncated ring file counts as one. Refused calls are not included.
+   */
+  public long lostTotal() {
+    return value("lost_total");
+  }
+
+  /** Returns the part of {@link #lostTotal} that is counted in {@code dropped.<reason>}. */
   public long dropped() {
     return value("dropped");
   }

@@ -132,6 +132,8 @@ class ContractTest {
         SimpleMeterRegistry registry = new SimpleMeterRegistry();
         new LogdriveMetrics(() -> client).bindTo(registry);
         Program.await("it is counted", () -> registry.get("logdrive.records.dropped").functionCounter().count() == 1);
+        assertEquals(1, client.stats().lostTotal());
+        assertEquals(0, client.stats().dropped());
       }
     }
   }

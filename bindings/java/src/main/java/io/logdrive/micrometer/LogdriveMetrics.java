@@ -49,7 +49,7 @@ public final class LogdriveMetrics implements MeterBinder {
     main.counter("records.accepted", "Records accepted by log calls", it -> it.latestStats().accepted());
     main.counter("records.refused", "Records refused by log calls", it -> it.latestStats().refused());
     main.counter("records.delivered", DELIVERED, it -> it.latestStats().delivered());
-    main.counter("records.dropped", DROPPED, it -> lost(it.latestStats()));
+    main.counter("records.dropped", DROPPED, it -> it.latestStats().lostTotal());
     main.gauge("records.stored", STORED, it -> it.stats().stored());
     main.gauge("receivers.connected", "Connected receivers or brokers", it -> it.stats().value("receivers_connected"));
     main.gauge("crash.safe", "1 if accepted records survive a crash", it -> crashSafe(it.stats()));
@@ -78,7 +78,7 @@ public final class LogdriveMetrics implements MeterBinder {
       if (bound.add(name)) {
         Meters meters = new Meters(registry, "logdrive.destination.", tags.and("destination", name));
         meters.counter("records.delivered", DELIVERED, of(name, it -> it.stats().delivered()));
-        meters.counter("records.dropped", DROPPED, of(name, it -> lost(it.stats())));
+        meters.counter("records.dropped", DROPPED, of(name, it -> it.stats().lostTotal()));
         meters.gauge("records.stored", STORED, of(name, it -> it.stats().stored()));
         meters.gauge("problems", "Current faults of the destination", of(name, it -> it.problems().size()));
       }
@@ -89,10 +89,6 @@ public final class LogdriveMetrics implements MeterBinder {
   /** Reads a metric of the named destination, or 0 if a client has no such destination. */
   private static ToLongFunction<Client> of(String name, ToLongFunction<DestinationHealth> metric) {
     return current -> current.health().stream().filter(it -> it.name().equals(name)).mapToLong(metric).sum();
-  }
-
-  private static long lost(Stats stats) {
-    return stats.dropped() + stats.value("damaged") + stats.value("adopted_dropped");
   }
 
   private static long crashSafe(Stats stats) {

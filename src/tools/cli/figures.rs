@@ -1,0 +1,206 @@
+//! A destination's statistics as the tools hold them.
+//!
+//! Unlike a [`Snapshot`], they can come from another version of logdrive, with other reasons, and
+//! can be the sum of several processes.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+use crate::pipeline::Refusal;
+use crate::stats::losses::{LossReason, Losses, Scope};
+use crate::stats::{Health, ReceiverStats, SenderStats, Snapshot};
+
+/// The maximum number of servers whose counters a sum keeps.
+const SUMMED_SERVERS_MAX: usize = 256;
+
+/// Counts by reason or by bucket.
+pub(crate) type Counts = BTreeMap<String, u64>;
+
+/// The members of [`Snapshot::to_json`] that the tools use. An older version may lack any of them.
+#[derive(Clone, Debug, Default, Deserialize, Serialize)]
+#[serde(default)]
+pub(crate) struct Figures {
+    pub accepted: u64,
+    pub delivered: u64,
+    pub adopted_delivered: u64,
+    pub unconfirmed: u64,
+    pub refused: Counts,
+    pub stored: u64,
+    pub stored_bytes: u64,
+    pub oldest_ms: u64,
+    pub slots_left: Counts,
+    pub bytes_wire: u64,
+    pub retries: u64,
+    pub answers: Counts,
+    pub answers_ms: u64,
+    pub arena_used_percent: u64,
+    pub spool_bytes_max: u64,
+    pub spool_errors: u64,
+    pub spool_memory_mode: bool,
+    pub credentials_failure: String,
+    pub discovery_failure: String,
+    pub receivers: Vec<ServerFigures>,
+    pub damaged: u64,
+    dropped: Counts,
+    adopted_dropped: u64,
+    lost_at_close: u64,
+    arena_is_lost: bool,
+    arena_is_private: bool,
+    place_is_passing: bool,
+    /// `None` for a version that publishes only the counts above.
+    losses: Option<Losses>,
+}
+
+/// The counterpart of [`ReceiverStats`].
+#[derive(Clone, Debug, Default, Deserialize, Serialize)]
+#[serde(default)]
+pub(crate) struct ServerFigures {
+    pub address: String,
+    pub is_connected: bool,
+    pub records: u64,
+    pub bytes: u64,
+    pub failures: u64,
+    pub last_failure: String,
+}
+
+impl Figures {
+    /// Returns the figures of a destination in this process.
+    pub(crate) fn of(health: &Health) -> Self {
+        let figures: Self = serde_json::from_str(&health.stats.to_json()).unwrap_or_default();
+        figures.with_losses(Some(health.losses.clone()))
+    }
+
+    pub(crate) fn with_losses(self, losses: Option<Losses>) -> Self {
+        Self { losses, ..self }
+    }
+
+    pub(crate) fn losses(&self) -> Losses {
+        self.losses.clone().unwrap_or_else(|| Losses::of(&self.snapshot()))
+    }
+
+    /// Returns the acknowledged records, including those of earlier runs.
+    pub(crate) fn delivered_total(&self) -> u64 {
+        self.delivered.saturating_add(self.adopted_delivered)
+    }
+
+    pub(crate) fn refused_total(&self) -> u64 {
+        self.refused.values().copied().fold(0, u64::saturating_add)
+    }
+
+    /// Adds the counters of another process. Gauges and texts stay as they are.
+    pub(crate) fn add(&mut self, other: &Self) {
+        let mut losses = self.losses();
+        losses.merge(&other.losses());
+        self.losses = Some(losses);
+
+        add(&mut self.accepted, other.accepted);
+        add(&mut self.delivered, other.delivered);
+        add(&mut self.adopted_delivered, other.adopted_delivered);
+        add(&mut self.unconfirmed, other.unconfirmed);
+        add(&mut self.damaged, other.damaged);
+        add(&mut self.bytes_wire, other.bytes_wire);
+        add(&mut self.retries, other.retries);
+        add(&mut self.answers_ms, other.answers_ms);
+        add(&mut self.spool_errors, other.spool_errors);
+        add_counts(&mut self.refused, &other.refused);
+        add_counts(&mut self.answers, &other.answers);
+
+        // An older exporter reads these from the saved sums.
+        add(&mut self.adopted_dropped, other.adopted_dropped);
+        add_counts(&mut self.dropped, &other.dropped);
+
+        for server in &other.receivers {
+            self.add_server(server);
+        }
+    }
+
+    fn add_server(&mut self, server: &ServerFigures) {
+        if let Some(known) = self.receivers.iter_mut().find(|it| it.address == server.address) {
+            add(&mut known.records, server.records);
+            add(&mut known.bytes, server.bytes);
+            add(&mut known.failures, server.failures);
+        } else if self.receivers.len() < SUMMED_SERVERS_MAX {
+            self.receivers.push(server.clone());
+        }
+    }
+
+    /// Returns what is needed to derive the losses and problems that an older version does not
+    /// publish.
+    pub(crate) fn snapshot(&self) -> Snapshot {
+        let servers = self.receivers.iter().map(|server| ReceiverStats {
+            address: server.address.clone(),
+            is_connected: server.is_connected,
+            failures: server.failures,
+            last_failure: server.last_failure.clone(),
+            ..ReceiverStats::default()
+        });
+        let dropped = self.dropped.iter();
+        let dropped = dropped.map(|(reason, count)| (LossReason::parse(reason).name(), *count));
+        let sender = SenderStats {
+            delivered: self.delivered,
+            unconfirmed: self.unconfirmed,
+            dropped: dropped.collect(),
+            damaged: self.damaged,
+            stored: self.stored,
+            stored_bytes: self.stored_bytes,
+            oldest_ms: self.oldest_ms,
+            adopted_delivered: self.adopted_delivered,
+            adopted_dropped: self.adopted_dropped,
+            retries: self.retries,
+            credentials_failure: self.credentials_failure.clone(),
+            discovery_failure: self.discovery_failure.clone(),
+            receivers: servers.collect(),
+            ..SenderStats::default()
+        };
+
+        let reasons = Refusal::ALL.into_iter().map(Refusal::name);
+        let refused = reasons.filter_map(|reason| Some((reason, *self.refused.get(reason)?)));
+        Snapshot {
+            refused: refused.collect(),
+            arena_is_private: self.arena_is_private,
+            arena_is_lost: self.arena_is_lost,
+            place_is_passing: self.place_is_passing,
+            spool_bytes_max: self.spool_bytes_max,
+            spool_memory_mode: self.spool_memory_mode,
+            lost_at_close: self.lost_at_close,
+            sender,
+            ..Snapshot::default()
+        }
+    }
+}
+
+/// Saturates, because the numbers come from the files of other users.
+fn add(sum: &mut u64, count: u64) {
+    *sum = sum.saturating_add(count);
+}
+
+fn add_counts(sums: &mut Counts, counts: &Counts) {
+    for (name, count) in counts {
+        add(sums.entry(name.clone()).or_default(), *count);
+    }
+}
+
+impl Serialize for Losses {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let mut scopes = BTreeMap::<&str, BTreeMap<&str, u64>>::new();
+        for (kind, records) in self.iter() {
+            scopes.entry(kind.scope.name()).or_default().insert(kind.reason.name(), records);
+        }
+        scopes.serialize(serializer)
+    }
+}
+
+impl<'de> Deserialize<'de> for Losses {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let scopes = BTreeMap::<String, Counts>::deserialize(deserializer)?;
+
+        let mut losses = Self::default();
+        for scope in Scope::ALL {
+            for (reason, records) in scopes.get(scope.name()).into_iter().flatten() {
+                losses.add(scope, LossReason::parse(reason), *records);
+            }
+        }
+        Ok(losses)
+    }
+}
