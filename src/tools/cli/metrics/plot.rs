@@ -17,8 +17,9 @@ const SECONDS_MIN: f64 = 60.0;
 /// The maximum number of grid intervals on each axis.
 const INTERVALS_MAX: f64 = 5.0;
 const TIME_STEPS: [u32; 6] = [15, 30, 60, 120, 300, 900];
+/// Red and green are left out, because the page uses them for failing and healthy servers.
 const COLOURS: [&str; 8] =
-    ["#1b6ca8", "#e07b00", "#3f8f5f", "#8e5bb5", "#d1495b", "#2a9d9d", "#8a5a44", "#555555"];
+    ["#1b6ca8", "#d9a400", "#7b4fb5", "#4fb3e8", "#333333", "#8a6a4a", "#c9a0e8", "#999999"];
 /// SVG dash patterns, which distinguish lines of the same colour within a chart.
 const DASHES: [&str; 4] = ["none", "6 3", "2 2", "8 2 2 2"];
 
