@@ -147,15 +147,8 @@ async fn admit(
         (listener.source.push(records, InputKind::Request), count, oversized)
     };
     timeout(ACK_TIMEOUT, listener.confirmation_of(last)).await.map_err(|_| {
-        let state = if context.queue.committed() >= last {
-            "the records are waiting: the destination has not acknowledged them"
-        } else {
-            "queued, but could not be written to the spool"
-        };
-        Failure::unavailable(format_args!(
-            "the records are {state} within {} s; a retry may duplicate them",
-            ACK_TIMEOUT.as_secs()
-        ))
+        let is_spooled = context.queue.committed() >= last;
+        Failure::unavailable(unconfirmed(is_spooled))
     })?;
     let by_destination = listener.count_rejected(last - count..last).ok_or_else(|| {
         Failure::unavailable("some records may have been dropped; a retry may duplicate the others")
@@ -242,5 +235,27 @@ impl<'de> Visitor<'de> for Elements {
             }
         }
         Ok(elements)
+    }
+}
+
+/// Explains why a request was not confirmed within [`ACK_TIMEOUT`].
+fn unconfirmed(is_spooled: bool) -> String {
+    let state = if is_spooled {
+        "waiting: the destination has not acknowledged them"
+    } else {
+        "queued, but could not be written to the spool"
+    };
+    let seconds = ACK_TIMEOUT.as_secs();
+    format!("the records are {state} within {seconds} s; a retry may duplicate them")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_unconfirmed_request_says_where_its_records_are() {
+        assert!(unconfirmed(true).starts_with("the records are waiting: the destination"));
+        assert!(unconfirmed(false).starts_with("the records are queued, but"));
     }
 }
