@@ -5,7 +5,8 @@
 
 mod support;
 
-use std::os::unix::fs::MetadataExt;
+use std::os::unix::fs::{MetadataExt, PermissionsExt};
+use std::os::unix::process::CommandExt;
 use std::process::Command;
 
 use logdrive::internals::client::Start;
@@ -274,5 +275,32 @@ fn the_lines_of_a_daemon_in_a_chroot_reach_the_file_that_it_has_opened() {
         // The output ends when the daemon does.
         let output = Command::new(&program).arg(jail.path()).args([&url, user]).output().unwrap();
         assert_eq!(std::fs::read_to_string(&log).unwrap(), "starting\nserving\n", "{output:?}");
+    }
+}
+
+#[test]
+fn drain_fails_if_it_may_not_list_the_spools() {
+    let dir = tempfile::tempdir().unwrap();
+    let (spool, binary) = (dir.path().join("spool"), dir.path().join("logdrive"));
+    // A copy by this process could be open in a child that another test forks.
+    let copied = Command::new("cp").arg(env!("CARGO_BIN_EXE_logdrive")).arg(&binary).status();
+    assert!(copied.unwrap().success());
+    let slot = spool.join("private/@slots").join("ab".repeat(16));
+    std::fs::create_dir_all(&slot).unwrap();
+
+    for closed in slot.ancestors().take(3) {
+        for path in slot.ancestors().take(5) {
+            let mode = if path == closed { 0o700 } else { 0o755 };
+            std::fs::set_permissions(path, PermissionsExt::from_mode(mode)).unwrap();
+        }
+        for (flag, code) in [("--name=private", 1), ("--discard", 1), ("--name=other", 0)] {
+            let mut drain = Command::new(&binary);
+            drain.env("LOGDRIVE_RING_DIR", dir.path().join("rings"));
+            let output = drain.args(["drain", flag]).arg(&spool).uid(65_534).output().unwrap();
+
+            let said = String::from_utf8(output.stderr).unwrap();
+            assert_eq!(output.status.code(), Some(code), "{closed:?} {flag}: {said}");
+            assert_eq!(said.contains("nothing to drain"), code == 0, "{said}");
+        }
     }
 }

@@ -799,3 +799,78 @@ fn top_lists_running_processes_first_and_an_empty_orphan_as_no_problem() {
     assert!(shown.lines().any(|it| it.starts_with("idle") && it.ends_with("exited")), "{shown}");
     running.close(Duration::ZERO).unwrap_err();
 }
+
+#[test]
+fn drain_finds_the_spool_from_either_directory() {
+    for is_killed in [true, false] {
+        for dir_of in [TestEnv::ring_dir, TestEnv::spool_dir] {
+            let (service, address) = (Service::new(), reserved_address());
+            let url =
+                format!("{}?spool.dir={}", server(address), service.env.spool_dir().display());
+            if is_killed {
+                service.kill_with_backlog(&url);
+            } else {
+                service.leave_backlog(&url);
+            }
+            let _receiver = service.receiver(address);
+
+            let (dir, other) = (dir_of(&service.env), service.env.memory_file("other"));
+            let (dir, other) = (dir.display(), other.display());
+            service
+                .says(&format!("LOGDRIVE_RING_DIR={other} logdrive drain {dir} --name $NAME"), 0);
+
+            assert!(service.received() == lines());
+        }
+    }
+}
+
+#[test]
+fn drain_names_the_records_that_its_arguments_miss() {
+    let (service, address) = (Service::new(), reserved_address());
+    let spool = service.env.file(ODD_DIR);
+    service.leave_backlog(&format!("{}?spool.dir={}", server(address), spool.display()));
+
+    let mut said = String::new();
+    for arguments in [
+        "--name $NAME --from kafka://mistyped:9092",
+        "$LOGDRIVE_RING_DIR --to stdout://",
+        "$LOGDRIVE_RING_DIR --name $NAME --discard",
+        &format!("{} --name $NAME", service.env.disk().display()),
+    ] {
+        said = service.says(&format!("logdrive drain {arguments}"), 1);
+        assert!(said.contains(": 3 records for ") && !said.contains("nothing to"), "{said}");
+    }
+
+    let _receiver = service.receiver(address);
+    service.says(command_in(&said), 0);
+    assert!(service.received() == lines());
+}
+
+#[test]
+fn drain_names_the_records_of_an_added_destination_and_in_another_ring_directory() {
+    let service = Service::new();
+    let central = server(reserved_address());
+    service.leave_backlog(&format!("{}?destination.c={central}", service.file()));
+
+    for (script, code) in [
+        ("logdrive drain $LOGDRIVE_RING_DIR --name $NAME --to stdout://", 0),
+        ("LOGDRIVE_RING_DIR= logdrive drain --name $NAME", 1),
+    ] {
+        let said = service.says(script, code);
+        assert!(said.contains(": 3 records for ") && !said.contains("nothing to"), "{said}");
+    }
+}
+
+#[test]
+fn drain_by_name_fails_while_a_running_process_has_records() {
+    let service = Service::new();
+    let (client, _warnings) = service.open(&server(reserved_address()));
+    client.info("waits");
+    wait::until("it is spooled", || service.waiting().contains("waiting  1 records"));
+
+    for arguments in ["", "$LOGDRIVE_RING_DIR", "$LOGDRIVE_RING_DIR --to stdout://"] {
+        let said = service.says(&format!("logdrive drain --name $NAME {arguments}"), 1);
+        assert!(said.contains("its process is running") && !said.contains("nothing to"), "{said}");
+    }
+    client.close(Duration::from_millis(100)).unwrap_err();
+}

@@ -87,6 +87,15 @@ pub(crate) fn erased_in(dir: &Path) -> Vec<Erased> {
     markers.iter().filter_map(|marker| Erased::read(marker)).collect()
 }
 
+/// Lists the ring roots that the backlog markers of the same user name, whether or not their slots
+/// are erased.
+#[cfg(feature = "cli")]
+pub(crate) fn marked_roots(dir: &Path) -> Vec<PathBuf> {
+    let markers = pointers::paths_in(&dir.join(super::backlog_markers::MARKERS_DIR));
+    let slots = markers.iter().filter_map(|marker| read_names(marker).ok());
+    slots.filter_map(|(slot, _)| Some(application_dir(&slot).parent()?.to_owned())).collect()
+}
+
 #[cfg(test)]
 mod tests {
     use std::fs::{self, File};

@@ -48,6 +48,8 @@ pub(crate) use inventory::repair::{make_slots_of_lost_rings, remove_unfinished};
 #[cfg(test)]
 pub(crate) use inventory::tests::assumed as assumed_inventory;
 pub(crate) use inventory::{Inventory, Scan};
+#[cfg(feature = "cli")]
+pub(crate) use listing::denied_directory;
 pub(crate) use location::Location;
 pub(crate) use loss_files::FIRST_REPORTED_SUBJECT;
 pub(crate) use program::Program;

@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 use crate::primitives::shell;
 use crate::record::line;
 use crate::storage::slots;
-use crate::storage::slots::erased::{Erased, erased_in};
+use crate::storage::slots::erased::{Erased, erased_in, marked_roots};
 use crate::storage::slots::pointers::Pointer;
 use crate::storage::slots::{FoundSlot, pointers};
 use crate::sys::fs::file::effective_user;
@@ -59,6 +59,24 @@ impl Finder {
     pub(crate) fn in_dirs(dirs: &[PathBuf]) -> Self {
         let places = dirs.iter().cloned().map(Place::on_host).collect();
         Self { places, spool_roots: BTreeSet::new(), erased: Vec::new() }
+    }
+
+    /// Searches `dir`, and the spool directories of the clients that have it as their `ring.dir`.
+    pub(crate) fn from_dir(dir: &Path) -> Self {
+        let is_same = |ring: &Path| {
+            ring == dir || ring.canonicalize().is_ok_and(|it| dir.canonicalize().ok() == Some(it))
+        };
+        let spool_roots = pointed_roots(&|pointer| is_same(&pointer.ring));
+        Self { spool_roots, ..Self::in_dirs(&[dir.to_owned()]) }
+    }
+
+    /// Like [`Finder::for_service`], but also searches every ring directory that has a backlog.
+    pub(crate) fn anywhere(name: &str) -> Self {
+        let mut finder = Self::for_service(Some(name));
+        if variable(RING_VARIABLE).is_none() {
+            finder.spool_roots.extend(dirs_of_pointers().iter().flat_map(|dir| marked_roots(dir)));
+        }
+        finder
     }
 
     /// Searches the default directories, and those in the environment. For the root user, this
@@ -142,10 +160,16 @@ impl Finder {
 
 /// Returns the spool directory in the environment, and those of the pointers that are wanted.
 fn spool_roots(is_wanted: &dyn Fn(&Pointer) -> bool) -> BTreeSet<PathBuf> {
+    let mut roots = pointed_roots(is_wanted);
+    roots.extend(variable(SPOOL_VARIABLE));
+    roots
+}
+
+fn pointed_roots(is_wanted: &dyn Fn(&Pointer) -> bool) -> BTreeSet<PathBuf> {
     let wanted =
         dirs_of_pointers().into_iter().flat_map(|dir| pointers::list(&dir)).filter(is_wanted);
-    let roots = wanted.map(|pointer| pointer.spool).filter(|root| root.is_dir());
-    roots.chain(variable(SPOOL_VARIABLE)).collect()
+    // One that is inaccessible may still have records.
+    wanted.map(|pointer| pointer.spool).filter(|root| root.try_exists().unwrap_or(true)).collect()
 }
 
 fn erased(is_wanted: &dyn Fn(&FoundSlot) -> bool) -> Vec<Erased> {

@@ -67,7 +67,7 @@ pub(super) fn run(
     let delivered = deliver(arguments, jobs, Some(deadline), &mut Attempts::new())?;
     given_up.extend(delivered.instances);
     let mut untold = BTreeSet::new();
-    for slot in arguments.find()?.iter().filter(|slot| given_up.contains(&slot.instance)) {
+    for slot in arguments.find(false)?.iter().filter(|slot| given_up.contains(&slot.instance)) {
         if !slot.has_unreported_losses() {
             remove(slot, attempts);
         } else if let Err(error) = discard::leave_reports(slot) {

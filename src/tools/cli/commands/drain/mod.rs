@@ -1,6 +1,7 @@
 //! `logdrive drain`: delivers the orphaned spools of a service or a directory.
 
 mod discard;
+mod missed;
 mod plan;
 mod report;
 
@@ -18,6 +19,7 @@ use crate::storage::slots::{FoundSlot, Owner};
 use crate::tools::stdio;
 use crate::{Client, Config, InstanceId};
 
+use crate::tools::cli::commands::drain::missed::Missed;
 use crate::tools::cli::commands::drain::report::{Attempt, Attempts};
 use crate::tools::cli::delivery::Delivery;
 use crate::tools::cli::finder::Finder;
@@ -43,7 +45,8 @@ const CLIENTS_MAX: usize = 8;
 ///
 /// Exits with 0 if everything was acknowledged, 1 if records were dropped, are unreadable or remain
 /// in a spool, and 2 on a usage or startup error. With just DIR and --to, those of running
-/// processes do not count.
+/// processes do not count. Other waiting records of the service are listed as "not selected". They
+/// count too, unless --from, or --name with DIR and --to, has selected one destination.
 #[derive(clap::Args)]
 #[command(after_help = "Examples:
   logdrive drain --name shop
@@ -51,7 +54,7 @@ const CLIENTS_MAX: usize = 8;
   logdrive drain /var/lib/shop/spool --to file://./recovered.log
   logdrive drain --name shop --from kafka://mistyped:9092 --discard")]
 pub(crate) struct Arguments {
-    /// Search only this spool directory (the value of --spool or spool.dir).
+    /// The spool directory (the value of --spool or spool.dir). With --name, ring.dir works too.
     #[arg(required_unless_present = "name")]
     dir: Option<PathBuf>,
     /// The service's name option, or one destination's name as `logdrive spool` shows it.
@@ -80,13 +83,27 @@ pub(crate) struct Arguments {
 
 impl Arguments {
     /// Returns whether the command empties a directory into a URL, rather than finding a service's
-    /// records. A name then stands for one destination, and running processes are no failure.
+    /// records. A name then stands for one destination.
     fn is_for_directory(&self) -> bool {
         self.dir.is_some() && self.to.is_some() && self.from.is_none()
     }
 
-    fn find(&self) -> Result<Vec<FoundSlot>, Box<dyn Error>> {
+    /// Returns whether it is a failure if a running process has records to deliver.
+    fn counts_running(&self) -> bool {
+        self.name.is_some() || !self.is_for_directory()
+    }
+
+    /// Returns whether the directory has no spool of the named service, and so is taken for its
+    /// ring directory. Records are never discarded outside the directory.
+    fn is_ring_directory(&self) -> Result<bool, Box<dyn Error>> {
+        let Some((dir, name)) = self.dir.as_ref().zip(self.name.as_ref()) else { return Ok(false) };
+        let has_spool = finder::slots_in(dir)?.iter().any(|slot| finder::has_name(slot, name));
+        Ok(!has_spool && !self.discard)
+    }
+
+    fn find(&self, is_ring_directory: bool) -> Result<Vec<FoundSlot>, Box<dyn Error>> {
         match &self.dir {
+            Some(dir) if is_ring_directory => Ok(Finder::from_dir(dir).slots()),
             Some(dir) => finder::slots_in(dir),
             None => Ok(Finder::for_service(self.name.as_deref()).slots()),
         }
@@ -104,16 +121,19 @@ impl Arguments {
         }
     }
 
-    fn selects(&self, slot: &FoundSlot) -> bool {
-        let is_named = |name: &String| match self.is_for_directory() {
+    fn names(&self, slot: &FoundSlot) -> bool {
+        self.name.as_ref().is_none_or(|name| match self.is_for_directory() {
             true => slot.name == *name,
             false => finder::has_name(slot, name),
-        };
+        })
+    }
+
+    fn selects(&self, slot: &FoundSlot) -> bool {
         let is_from = |from: &String| {
             slot.destination_name().as_ref() == Some(from)
                 || slot.destination.iter().any(|it| it.id() == *from)
         };
-        self.name.as_ref().is_none_or(is_named) && self.from.as_ref().is_none_or(is_from)
+        self.names(slot) && self.from.as_ref().is_none_or(is_from)
     }
 
     /// Returns the name whose spools `--to` redirects, of those in `selected`.
@@ -150,8 +170,9 @@ struct Job<'a> {
 
 pub(crate) fn run(arguments: &Arguments) -> Result<Outcome, Box<dyn Error>> {
     arguments.restore_erased();
+    let is_ring_directory = arguments.is_ring_directory()?;
     let (mut selected, of_others): (Vec<_>, Vec<_>) =
-        arguments.find()?.into_iter().partition(|slot| arguments.selects(slot));
+        arguments.find(is_ring_directory)?.into_iter().partition(|slot| arguments.selects(slot));
     let mut to = None;
     if let Some(url) = &arguments.to {
         // A bad option is a usage error, even if there is nothing to drain.
@@ -170,10 +191,11 @@ pub(crate) fn run(arguments: &Arguments) -> Result<Outcome, Box<dyn Error>> {
         true => discard::run(arguments, &selected, &jobs, &mut attempts)?,
         false => deliver(arguments, &jobs, arguments.deadline, &mut attempts)?.summary,
     };
-    let mut after = arguments.find()?;
+    let mut after = arguments.find(is_ring_directory)?;
     after.retain(|it| arguments.selects(it) && redirected.iter().all(|name| *name == it.name));
     after.retain(|it| !(arguments.discard && it.notes.is_discarded));
     let remaining = report::remaining(&after, &attempts);
+    let missed = missed::report(arguments, &selected, &after);
     // The deadline may pass before all slots are opened, so their files are counted too.
     summary.stored = summary.stored.max(remaining.records);
     let count = |is: fn(&Owner) -> bool| selected.iter().filter(|it| is(&it.owner)).count() as u64;
@@ -184,10 +206,12 @@ pub(crate) fn run(arguments: &Arguments) -> Result<Outcome, Box<dyn Error>> {
         lost_rings,
         alive_records: remaining.running_records,
     };
-    let is_waiting = remaining.running_records > 0 && !arguments.is_for_directory();
-    let is_drained = remaining.slots == 0 && slots.unknown == 0 && !is_waiting;
-    if slots.dead == 0 && (!arguments.json || arguments.dir.is_none()) {
-        stdio::remark(format_args!("{}", nothing(arguments, &selected, &of_others)));
+    let is_waiting = remaining.running_records > 0 && arguments.counts_running();
+    let is_drained =
+        remaining.slots == 0 && slots.unknown == 0 && !is_waiting && missed != Missed::Wanted;
+    let is_empty = selected.is_empty() && after.is_empty() && missed == Missed::Nothing;
+    if is_empty && (!arguments.json || arguments.dir.is_none()) {
+        stdio::remark(format_args!("{}", nothing(arguments, &of_others)));
     }
     if arguments.json {
         stdio::print(&summary.json_with("slots", slots)?)?;
@@ -209,7 +233,9 @@ fn jobs<'a>(
 ) -> Result<Vec<Job<'a>>, Box<dyn Error>> {
     let mut orphans = Vec::new();
     for slot in selected.iter().filter(|slot| slot.owner == Owner::Dead) {
-        if let Some(why) = plan::obstacle(slot).filter(|_| !arguments.is_for_directory()) {
+        let is_given =
+            arguments.is_for_directory() && arguments.dir.as_deref() == Some(slot.spool_root());
+        if let Some(why) = plan::obstacle(slot).filter(|_| !is_given) {
             attempts.insert(slot.instance, Attempt::Failed(why));
             continue;
         }
@@ -280,8 +306,8 @@ fn note(attempts: &mut Attempts, group: &[&FoundSlot], attempt: &Attempt) {
     attempts.extend(group.iter().map(|slot| (slot.instance, attempt.clone())));
 }
 
-/// Explains why no orphan is among the `selected` slots. The arguments have excluded `of_others`.
-fn nothing(arguments: &Arguments, selected: &[FoundSlot], of_others: &[FoundSlot]) -> String {
+/// Explains why no slot is selected. The arguments have excluded `of_others`.
+fn nothing(arguments: &Arguments, of_others: &[FoundSlot]) -> String {
     let place = arguments.dir.as_ref().map(|dir| format!(" in {}", dir.display()));
     let mut text = format!("nothing to drain: no orphaned spool{}", place.unwrap_or_default());
     let orphans = of_others.iter().filter(|slot| slot.owner == Owner::Dead);
@@ -289,7 +315,7 @@ fn nothing(arguments: &Arguments, selected: &[FoundSlot], of_others: &[FoundSlot
         let flags = if arguments.from.is_some() { "--name and --from" } else { "--name" };
         text = format!("{text} has this {flags}; {others}");
     }
-    if arguments.dir.is_none() && selected.is_empty() {
+    if arguments.dir.is_none() {
         let name = arguments.name.as_deref();
         text = format!("{text}\n{}", Finder::for_service(name).explain_nothing(name));
     }
