@@ -124,6 +124,15 @@ struct Entry {
     kind: fs::FileType,
 }
 
+/// What a glob has found. Of several results, the last in this order describes the glob.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Match {
+    Nothing,
+    Excluded,
+    Compressed,
+    Followed,
+}
+
 struct Scan<'a> {
     rules: &'a [Arc<Rule>],
     table: &'a Table,
@@ -178,17 +187,20 @@ impl Scan<'_> {
         let mut walk = Walk::new(glob.parent().unwrap_or(glob));
         let name = names::of(glob);
         let pattern = Pattern::new(&name).ok().filter(|_| globs::has_wildcard(&name));
-        let mut has_match = false;
+        let mut found = Match::Nothing;
         for dir in walk.matches.iter().filter(|dir| !rule.excludes_directory(dir)) {
             match (self.read(dir, DIRECTORY_ENTRIES_MAX), &pattern) {
                 // A literal name needs no permission to list its directory.
-                (_, None) => has_match |= self.add_match(dir.join(&*name), rule, &mut walk.errors),
+                (_, None) => {
+                    found = found.max(self.add_match(dir.join(&*name), rule, &mut walk.errors))
+                }
                 (Err(error), _) => walk.errors.push((dir.clone(), error)),
                 (Ok(entries), Some(pattern)) => {
                     for entry in
                         entries.iter().filter(|entry| globs::matches(pattern, entry.name.as_ref()))
                     {
-                        has_match |= self.add_match(dir.join(&entry.name), rule, &mut walk.errors);
+                        let path = dir.join(&entry.name);
+                        found = found.max(self.add_match(path, rule, &mut walk.errors));
                     }
                 }
             }
@@ -211,7 +223,7 @@ impl Scan<'_> {
             );
         }
         match self.listing.warnings.get(warned) {
-            _ if has_match => {}
+            _ if found == Match::Followed => {}
             Some((path, text)) => {
                 self.listing.problem = Some(format!("{}: {text}", path.display()))
             }
@@ -221,21 +233,36 @@ impl Scan<'_> {
                     "compressed files are read only as rotations; name the live log file",
                 );
             }
+            None if is_first && found == Match::Compressed => self.warn(
+                glob,
+                "only compressed files match, which are read only as rotations of a live log file; \
+                 send them with `logdrive ship`",
+            ),
+            None if is_first && found == Match::Excluded => {
+                self.warn(glob, "only excluded files match")
+            }
             None if is_first => self.warn(glob, "no file matches yet"),
             None => {}
         }
         self.listing.directories.extend(walk.parents.into_iter().chain(walk.matches));
     }
 
-    /// Returns whether `path` is a file to follow.
+    /// Adds `path` if it is a file to follow.
     fn add_match(
         &mut self,
         path: PathBuf,
         rule: &Arc<Rule>,
         errors: &mut Vec<(PathBuf, io::Error)>,
-    ) -> bool {
-        if rule.excludes(&path) || names::is_compressed(&names::of(&path)) {
-            return false;
+    ) -> Match {
+        if rule.excludes(&path) {
+            // Such a glob may have been meant only for the dated files beside a link.
+            if rule.excludes_name_of_target(&path) {
+                self.warn(&path, "skipped: it links to a file with an excluded name");
+            }
+            return Match::Excluded;
+        }
+        if names::is_compressed(&names::of(&path)) {
+            return Match::Compressed;
         }
         let path = self.table.known_path(&path).unwrap_or_else(|| path.into());
         let target = Target { path: path.clone(), rule: rule.clone() };
@@ -254,13 +281,13 @@ impl Scan<'_> {
                 self.targets.entry(path).or_insert_with(|| target.clone());
                 self.listing
                     .add(ListedFile { target: Some(target), ..ListedFile::new(real, &metadata) });
-                return true;
+                return Match::Followed;
             }
             Ok(metadata) if metadata.is_dir() => {}
             Ok(_) => self.warn(&path, "is not a regular file; skipping it"),
             Err(error) => errors.push((path.to_path_buf(), error)),
         }
-        false
+        Match::Nothing
     }
 
     /// Returns the log path and rule for `path`, if a glob matches it in this scan or did in an

@@ -17,8 +17,9 @@ use crate::tools::sidecar::files::fingerprint::Mark;
 use crate::tools::sidecar::files::listing::{ListedFile, Listing, Target};
 use crate::tools::sidecar::files::notice::{Notice, unreadable};
 use crate::tools::sidecar::files::parse::emitter::{Counts, Sink};
+use crate::tools::sidecar::files::parse::encoding::Charset;
 use crate::tools::sidecar::files::parse::multiline::Multiline;
-use crate::tools::sidecar::files::parse::{Boundary, Input, Parser, Progress};
+use crate::tools::sidecar::files::parse::{Boundary, Format, Input, Parser, Progress, containers};
 use crate::tools::sidecar::files::table::Table;
 use crate::tools::sidecar::files::{Now, symlinks};
 
@@ -91,7 +92,9 @@ fn preview(
         false => "no matching timestamp",
     };
     let has_pattern = matches!(format.records, Multiline::Glob(_) | Multiline::Regex(_));
+    let is_unmatched = has_pattern && !bytes.is_empty() && !has_start(input, format);
     let remarks = [
+        is_unmatched.then(|| "warning: no line matches the --records pattern".to_owned()),
         (filtered > 0).then(|| format!("{} filtered out", counted(filtered, "record"))),
         (unparsed > 0).then(|| format!("warning: {lack} in {unparsed} of these records")),
         sample
@@ -101,6 +104,19 @@ fn preview(
             .then(|| "warning: all lines form one record; check the --records pattern".to_owned()),
     ];
     Ok(sample.lines.into_iter().take(RECORDS_MAX).chain(remarks.into_iter().flatten()).collect())
+}
+
+/// Returns whether any line of `input` matches the start pattern.
+fn has_start(input: Input<'_>, format: &Format) -> bool {
+    let charset = Charset::detect(input.prefix, input.bytes, format.encoding);
+    let mut decoded = Vec::new();
+    let text = charset.decode(&input.bytes[charset.bom_bytes..], true, &mut decoded);
+
+    let mut scratch = Vec::new();
+    text.split(|byte| *byte == b'\n').any(|entry| {
+        let text = containers::parse_entry(entry, &mut scratch).map_or(entry, |(_, text)| text);
+        format.records.matches(line::without_line_ending(text))
+    })
 }
 
 #[derive(Default)]

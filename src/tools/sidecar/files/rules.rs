@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use glob::Pattern;
 
-use crate::tools::sidecar::files::globs;
 use crate::tools::sidecar::files::parse::Format;
+use crate::tools::sidecar::files::{globs, symlinks};
 
 /// One glob of a `[[tail]]` section, with the section's options.
 #[derive(Clone, Debug)]
@@ -25,11 +25,26 @@ pub(crate) struct Rule {
 }
 
 impl Rule {
+    /// Returns whether an `exclude` glob matches `path`, or a path to which it leads by symlinks.
     pub(crate) fn excludes(&self, path: &Path) -> bool {
-        let matches_name = |pattern: &Pattern| {
-            path.file_name().is_some_and(|name| globs::matches(pattern, name.as_ref()))
-        };
-        self.exclude.iter().any(matches_name) || self.excludes_directory(path)
+        if self.exclude.is_empty() {
+            return false;
+        }
+
+        let is_excluded = |path: &Path| self.excludes_name(path) || self.excludes_directory(path);
+        is_excluded(path) || symlinks::follow(path, path).iter().any(|path| is_excluded(path))
+    }
+
+    /// Returns whether `path` is excluded by the file name of its target, and not by its own path.
+    pub(crate) fn excludes_name_of_target(&self, path: &Path) -> bool {
+        !self.excludes_name(path)
+            && !self.excludes_directory(path)
+            && symlinks::follow(path, path).iter().any(|path| self.excludes_name(path))
+    }
+
+    fn excludes_name(&self, path: &Path) -> bool {
+        let Some(name) = path.file_name() else { return false };
+        self.exclude.iter().any(|pattern| globs::matches(pattern, name.as_ref()))
     }
 
     /// Returns whether an `exclude` glob matches the whole of `path`, or of a directory above it.

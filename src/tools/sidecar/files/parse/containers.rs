@@ -15,7 +15,7 @@ use memchr::memchr_iter;
 use crate::primitives::clock;
 use crate::tools::sidecar::files::parse::json::{Members, Value};
 use crate::tools::sidecar::files::parse::lines::without_line_ending;
-use crate::tools::sidecar::files::parse::multiline::{Multiline, Trace};
+use crate::tools::sidecar::files::parse::multiline::{Continuation, Multiline, Trace};
 
 pub(crate) const STREAMS: [&str; 2] = ["stdout", "stderr"];
 /// The number of lines sampled to decide whether a file at an unknown path is a container log.
@@ -45,6 +45,9 @@ pub(crate) struct Joined {
     pub(crate) span: Range<usize>,
     /// Whether later entries may still extend it.
     pub(crate) is_open: bool,
+    pub(crate) continuation: Continuation,
+    /// Whether it was closed only because the buffer is full.
+    pub(crate) is_cut: bool,
     text: Range<usize>,
     trace: Trace,
 }
@@ -89,7 +92,15 @@ impl Joiner {
 
     /// Parses the container log entries in `input` and joins them into `self.records`, replacing
     /// its content. A last entry without a line feed is included only if `is_last` is true.
-    pub(crate) fn join(&mut self, input: &[u8], records: &Multiline, is_last: bool) {
+    ///
+    /// `resumed` has [`Joined::continuation`] for each stream that begins inside a record.
+    pub(crate) fn join(
+        &mut self,
+        input: &[u8],
+        records: &Multiline,
+        mut resumed: [Option<Continuation>; 2],
+        is_last: bool,
+    ) {
         self.records.clear();
         self.texts.iter_mut().for_each(Vec::clear);
         let unterminated = (is_last && !input.ends_with(b"\n")).then_some(input.len());
@@ -100,16 +111,23 @@ impl Joiner {
             let entry = entry.strip_suffix(b"\n").unwrap_or(entry);
             let (envelope, line) =
                 parse_entry(entry, &mut self.line).unwrap_or((Envelope::default(), entry));
-            let is_open = envelope.is_partial || records.is_multiline();
             let text = &mut self.texts[envelope.stream];
             if let Some(last) = latest[envelope.stream].map(|index| &mut self.records[index]) {
                 let was_partial = last.envelope.is_partial;
-                if was_partial || records.continues(&mut last.trace, &text[last.text.clone()], line)
+                if was_partial
+                    || records.continues(
+                        last.continuation,
+                        &mut last.trace,
+                        &text[last.text.clone()],
+                        line,
+                    )
                 {
                     text.extend((!was_partial).then_some(b'\n'));
                     text.extend_from_slice(line);
                     (last.text.end, last.span.end) = (text.len(), end);
-                    (last.envelope.is_partial, last.is_open) = (envelope.is_partial, is_open);
+                    last.envelope.is_partial = envelope.is_partial;
+                    last.is_open =
+                        envelope.is_partial || last.continuation != Continuation::Nothing;
                     continue;
                 }
                 last.is_open = false;
@@ -117,7 +135,18 @@ impl Joiner {
             latest[envelope.stream] = Some(self.records.len());
             text.extend_from_slice(line);
             let text = text.len() - line.len()..text.len();
-            self.records.push(Joined { envelope, span, is_open, text, trace: Trace::default() });
+            let continuation =
+                resumed[envelope.stream].take().unwrap_or_else(|| records.continuation(line));
+            let is_open = envelope.is_partial || continuation != Continuation::Nothing;
+            self.records.push(Joined {
+                envelope,
+                span,
+                is_open,
+                continuation,
+                is_cut: false,
+                text,
+                trace: Trace::default(),
+            });
         }
     }
 

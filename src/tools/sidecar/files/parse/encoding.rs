@@ -3,8 +3,12 @@
 use encoding_rs::{Encoding, UTF_8, UTF_16BE, UTF_16LE};
 use memchr::{memchr, memchr_iter};
 
+use crate::tools::sidecar::files::fingerprint::Mark;
+
 /// The number of bytes sampled to guess the encoding of a file without a byte order mark.
 const SAMPLE_BYTES: usize = 1_024;
+/// The number of bytes at the start of a file that decide its line ending.
+pub(crate) const PREFIX_BYTES: usize = Mark::BYTES;
 
 /// Resolves the `encoding` option. Stateful encodings are refused: they cannot resume at an offset.
 pub(crate) fn by_label(label: &str) -> Result<&'static Encoding, String> {
@@ -52,6 +56,15 @@ fn is_binary(character: char) -> bool {
     character.is_ascii_control() && !matches!(character, '\t' | '\n' | '\r' | '\x1b')
 }
 
+/// Returns whether the lines in `bytes` end with a carriage return alone. `prefix` has the first
+/// [`PREFIX_BYTES`] of their file. Among line feeds, a carriage return is text, as in a progress
+/// bar.
+pub(crate) fn uses_cr(prefix: &[u8], bytes: &[u8]) -> bool {
+    memchr(b'\n', prefix).is_none()
+        && memchr_iter(b'\r', prefix).nth(1).is_some()
+        && memchr(b'\n', bytes).is_none()
+}
+
 /// The encoding and line ending of one file.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Charset {
@@ -74,10 +87,7 @@ impl Charset {
         let sample = if prefix.starts_with(&[0, 0]) { bytes } else { prefix };
         let (encoding, bom_bytes) = Encoding::for_bom(prefix)
             .unwrap_or_else(|| (configured.unwrap_or_else(|| guess(sample)), 0));
-        let uses_cr = memchr(b'\n', prefix).is_none()
-            && memchr_iter(b'\r', prefix).nth(1).is_some()
-            && memchr(b'\n', bytes).is_none();
-        Self { encoding, bom_bytes, uses_cr }
+        Self { encoding, bom_bytes, uses_cr: uses_cr(prefix, bytes) }
     }
 
     /// The size of a code unit.

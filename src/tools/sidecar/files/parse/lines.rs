@@ -3,7 +3,7 @@
 
 use memchr::memchr;
 
-use crate::tools::sidecar::files::parse::multiline::{Multiline, Trace};
+use crate::tools::sidecar::files::parse::multiline::{Continuation, Multiline, Trace};
 
 /// Splits text into records according to the multiline mode and the size limit.
 #[derive(Clone, Copy)]
@@ -21,26 +21,38 @@ impl Splitter<'_> {
     /// number, which is 0 for a record that is not split.
     ///
     /// With `flush`, the end of `text` also ends a record. `parts` carries state between calls: the
-    /// number of parts already emitted of the unfinished record.
+    /// number of parts already emitted of the unfinished record. So does `continuation`: if there
+    /// are such parts, which further lines may join that record.
     pub(crate) fn split(
         self,
         text: &[u8],
         flush: bool,
         parts: &mut u32,
+        continuation: &mut Option<Continuation>,
         mut emit: impl FnMut(&[u8], &[u8], u32) -> bool,
     ) -> usize {
         let mut at = 0;
         while at < text.len() {
             let rest = &text[at..];
-            let (end, is_complete) = self.first_record(rest, flush);
+            let line_end = memchr(b'\n', rest).map(|at| at + 1);
+            let line = without_line_ending(&rest[..line_end.unwrap_or(rest.len())]);
+            let current = continuation.unwrap_or_else(|| self.records.continuation(line));
+            let (end, is_complete) = match line_end {
+                Some(end) if current == Continuation::Nothing => (end, true),
+                Some(end) => self.first_record(rest, end, current, flush),
+                None => (rest.len(), flush),
+            };
+
             let record = self.trim(&rest[..end]);
             let wants_more = if record.len() > self.bytes_max {
                 let part = &record[..character_boundary(record, self.bytes_max)];
                 at += part.len();
+                *continuation = Some(current);
                 *parts = parts.saturating_add(1);
                 emit(part, record, *parts)
             } else if is_complete {
                 at += end;
+                *continuation = None;
                 let earlier = std::mem::take(parts);
                 emit(record, record, earlier.saturating_add(u32::from(earlier > 0)))
             } else {
@@ -62,14 +74,15 @@ impl Splitter<'_> {
         record
     }
 
-    /// The length of the first record so far, and whether it is complete.
-    fn first_record(self, text: &[u8], flush: bool) -> (usize, bool) {
-        let Some(mut end) = memchr(b'\n', text).map(|at| at + 1) else {
-            return (text.len(), flush);
-        };
-        if !self.records.is_multiline() {
-            return (end, true);
-        }
+    /// The length so far of the multiline record whose first line ends at `end`, and whether it is
+    /// complete.
+    fn first_record(
+        self,
+        text: &[u8],
+        mut end: usize,
+        continuation: Continuation,
+        flush: bool,
+    ) -> (usize, bool) {
         let mut trace = Trace::default();
         // Past the limit, the caller splits the record or trims its blank lines.
         while end <= self.bytes_max + b"\r\n".len() {
@@ -80,7 +93,12 @@ impl Splitter<'_> {
                 None => return (end, flush),
             };
             let line = without_line_ending(&rest[..length]);
-            if !self.records.continues(&mut trace, without_line_ending(&text[..end]), line) {
+            if !self.records.continues(
+                continuation,
+                &mut trace,
+                without_line_ending(&text[..end]),
+                line,
+            ) {
                 break;
             }
             end += length;

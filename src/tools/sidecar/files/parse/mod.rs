@@ -10,6 +10,10 @@
 //! the latest after five timeouts. A line without a line ending waits until its file has been
 //! rotated and quiet for 5 s, or for a shutdown with `--drain-on-exit`.
 //!
+//! With a pattern, lines join only a record that began with a match, also across its parts. Any
+//! other line is a record of its own, and so is one whose record was shipped at a timeout or stop.
+//! Only an uncaught exception is then still joined, as with `traces`.
+//!
 //! A byte order mark overrides `encoding`.
 //!
 //! # JSON
@@ -79,7 +83,7 @@ use containers::Joiner;
 use emitter::{Counts, Emitter, Raw, RecordMeta, Scratch, Sink};
 use encoding::Charset;
 use lines::Splitter;
-use multiline::Multiline;
+use multiline::{Continuation, Multiline};
 use timestamp::Timestamps;
 
 /// The longest that an unfinished record is held back, as a multiple of `flush_timeout`. It applies
@@ -165,6 +169,8 @@ impl Progress {
 struct OpenRecord {
     /// The number of parts of this record that were already emitted, if it is too long for one.
     parts: u32,
+    /// If the unread text begins inside a record, which further lines may join that record.
+    continuation: Option<Continuation>,
     meta: RecordMeta,
     /// The unfinished record's byte range in the file, when it was first seen, and when it last
     /// grew. The flush timeout is computed from these.
@@ -306,8 +312,8 @@ impl<'a> Pass<'a> {
     }
 
     fn split(&mut self, text: &[u8], flush: bool) -> usize {
-        let OpenRecord { parts, meta, .. } = &mut self.progress.streams[0];
-        self.splitter.split(text, flush, parts, |text, whole, part| {
+        let OpenRecord { parts, continuation, meta, .. } = &mut self.progress.streams[0];
+        self.splitter.split(text, flush, parts, continuation, |text, whole, part| {
             self.emitter.emit(Raw { text, whole, part, ..Raw::default() }, meta);
             !self.emitter.sink.is_full()
         })
@@ -335,7 +341,13 @@ impl<'a> Pass<'a> {
             }
         }
         self.emitter.add_resource(&resource);
-        joiner.join(self.text, self.splitter.records, self.input.boundary == Boundary::Final);
+        let resumed = self.progress.streams.each_ref().map(|open| open.continuation);
+        joiner.join(
+            self.text,
+            self.splitter.records,
+            resumed,
+            self.input.boundary == Boundary::Final,
+        );
         self.close_records(joiner);
         let (mut released, mut consumed) = (0, 0);
         while !self.emitter.sink.is_full()
@@ -354,6 +366,7 @@ impl<'a> Pass<'a> {
         for index in 0..joiner.records.len() {
             let record = &joiner.records[index];
             let is_partial = record.envelope.is_partial;
+            let is_cut = record.is_open && self.input.boundary == Boundary::BufferFull;
             joiner.records[index].is_open = match self.input.boundary {
                 _ if !record.is_open => false,
                 Boundary::More => true,
@@ -365,6 +378,7 @@ impl<'a> Pass<'a> {
                 }
                 Boundary::Final => false,
             };
+            joiner.records[index].is_cut = is_cut;
         }
     }
 
@@ -387,6 +401,7 @@ impl<'a> Pass<'a> {
                 break;
             }
         }
+        open.continuation = (continues || record.is_cut).then_some(record.continuation);
         if !continues {
             open.parts = 0;
         }

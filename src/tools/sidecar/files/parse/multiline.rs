@@ -61,6 +61,16 @@ pub(crate) enum Multiline {
     Regex(Regex),
 }
 
+/// Which further lines may join a record. Its first line decides that.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Continuation {
+    Nothing,
+    /// Those of a stack trace.
+    Trace,
+    /// All before the next match of the pattern.
+    UntilMatch,
+}
+
 impl Multiline {
     pub(crate) fn parse(text: &str) -> Result<Self, String> {
         let invalid = |error: &dyn std::fmt::Display| format!("invalid records `{text}`: {error}");
@@ -86,20 +96,47 @@ impl Multiline {
         !matches!(self, Self::Lines)
     }
 
-    /// Returns whether `line` belongs to the multiline `record` before it. `trace` is the state of
-    /// the stack trace recognizer, which this call updates. Pass `Trace::default()` for each new
-    /// record.
-    pub(crate) fn continues(&self, trace: &mut Trace, record: &[u8], line: &[u8]) -> bool {
+    /// Returns which lines may join a record that begins with `line`.
+    pub(crate) fn continuation(&self, line: &[u8]) -> Continuation {
         match self {
-            Self::Lines => false,
-            Self::Traces => trace.next(record, line).map(|next| *trace = next).is_some(),
+            Self::Lines => Continuation::Nothing,
+            Self::Traces => Continuation::Trace,
+            _ if self.matches(line) => Continuation::UntilMatch,
+            // An uncaught exception bypasses the logger, so no pattern describes it.
+            _ if starts_trace(line) => Continuation::Trace,
+            Self::Glob(_) | Self::Regex(_) => Continuation::Nothing,
+        }
+    }
+
+    /// Returns whether there is a pattern, and `line` matches it.
+    pub(crate) fn matches(&self, line: &[u8]) -> bool {
+        match self {
+            Self::Lines | Self::Traces => false,
             Self::Glob(start) => {
                 let start_bytes = &line[..line.len().min(4 * GLOB_CHARS)];
                 let text = start_bytes.utf8_chunks().next().map_or("", |chunk| chunk.valid());
                 let end = text.char_indices().nth(GLOB_CHARS).map_or(text.len(), |(at, _)| at);
-                !start.matches(&text[..end])
+                start.matches(&text[..end])
             }
-            Self::Regex(start) => !start.is_match(line),
+            Self::Regex(start) => start.is_match(line),
+        }
+    }
+
+    /// Returns whether `line` belongs to the multiline `record` before it. `trace` is the state of
+    /// the stack trace recognizer, which this call updates. Pass `Trace::default()` for each new
+    /// record.
+    pub(crate) fn continues(
+        &self,
+        continuation: Continuation,
+        trace: &mut Trace,
+        record: &[u8],
+        line: &[u8],
+    ) -> bool {
+        match continuation {
+            Continuation::Nothing => false,
+            _ if self.matches(line) => false,
+            Continuation::Trace => trace.next(record, line).map(|next| *trace = next).is_some(),
+            Continuation::UntilMatch => true,
         }
     }
 }
@@ -216,7 +253,11 @@ impl Trace {
 /// Whether a record is a stack trace without a log line before it.
 pub(crate) fn is_bare_trace(record: &[u8]) -> bool {
     let Some(end) = memchr::memchr(b'\n', record) else { return false };
-    let line = record[..end].trim_ascii_end();
+    starts_trace(&record[..end])
+}
+
+fn starts_trace(line: &[u8]) -> bool {
+    let line = line.trim_ascii_end();
     line.starts_with(PYTHON_GROUP) || crash(line).or_else(|| exception(line)).is_some()
 }
 

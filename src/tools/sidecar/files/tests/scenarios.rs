@@ -435,3 +435,43 @@ fn read_times_increase_strictly_unless_the_clock_is_set_back() {
     });
     assert_eq!(read, [9 * SECOND + 1, 9 * SECOND + 2, 9 * SECOND + 3, 10 * SECOND + 1, SECOND + 1]);
 }
+
+#[test]
+fn an_exclusion_applies_to_every_path_behind_a_symlink() {
+    for exclude in ["~/pods/vault_*", "~/docker", "secret.log"] {
+        let mut rig = Rig::new("links/*.log", &format!("exclude = '{exclude}'"));
+        rig.append("docker/secret.log", "secret\n");
+        symlink(rig.path("docker/secret.log"), rig.path("pods/vault_1/0.log")).unwrap();
+        symlink("../pods/vault_1/0.log", rig.path("links/vault.log")).unwrap();
+        rig.append("links/shop.log", "public\n");
+
+        assert_ships(&mut rig, "public\n");
+        assert_eq!(rig.warnings.contains("excluded name"), exclude == "secret.log");
+    }
+}
+
+#[test]
+fn a_new_exclusion_stops_a_file_in_a_linked_directory() {
+    let mut rig = Rig::new("link/*.log", "");
+    rig.append("real/app.log", "before\n");
+    symlink("real", rig.path("link")).unwrap();
+    assert_ships(&mut rig, "before\n");
+
+    rig.kill();
+    rig.section += "exclude = '~/real/*.log'";
+    rig.append("real/app.log", "after\n");
+    assert_ships(&mut rig, "before\n");
+}
+
+#[test]
+fn a_glob_whose_matches_are_all_skipped_says_why() {
+    for (name, expected) in
+        [("app.log.1.gz", "only compressed files"), ("gc.log", "only excluded files")]
+    {
+        let mut rig = Rig::new("*", "exclude = 'gc.log'");
+        rig.append(name, compress(b"old\n", "gz"));
+
+        assert_ships(&mut rig, "");
+        assert_warns(&rig, expected);
+    }
+}

@@ -334,3 +334,51 @@ proptest! {
         prop_assert_eq!(feed.offset, bytes.len());
     }
 }
+
+const DATED: &str = r"records = '^\d{4}-'";
+
+#[test]
+fn only_a_record_that_began_with_a_match_takes_further_lines() {
+    let text = "a\nb\n2026-1\nc\nd\n2026-2\n";
+    let wrapped: String = text.lines().map(|line| cri(&[&format!("stdout F {line}")])).collect();
+    for options in [DATED, "records = '20??-*'"] {
+        for text in [text, &wrapped] {
+            assert_eq!(parse(options, 99, text).texts, ["a", "b", "2026-1\nc\nd", "2026-2"]);
+        }
+    }
+}
+
+#[test]
+fn lines_without_a_match_do_not_wait_even_after_a_timeout() {
+    let wrapped = [cri(&["stdout F 2026-1"]), cri(&["stdout F a", "stdout F b"])];
+    for [first, later] in [["2026-1\n".to_owned(), "a\nb\n".to_owned()], wrapped] {
+        let mut feed = Feed::new(DATED, 99);
+        assert!(feed.add(first, AT_END, 0).is_empty());
+        assert_eq!(feed.add("", AT_END, 2), ["2026-1"]);
+        assert_eq!(feed.add(later, AT_END, 3), ["2026-1", "a", "b"]);
+    }
+}
+
+#[test]
+fn the_rest_of_a_long_record_takes_lines_only_if_its_start_was_a_match() {
+    assert_eq!(parse(DATED, 8, "2026-1 abc\nd\ne\n").texts, ["2026-1 a", "bc\nd\ne"]);
+    assert_eq!(parse(DATED, 8, "it is in2026-\nd\n").texts, ["it is in", "2026-", "d"]);
+
+    for (first, second, expected) in [
+        ("stdout P 2026-1", "stdout F a", &["2026-1", "a\nb"][..]),
+        ("stdout F 2026-1", "stdout F a", &["2026-1", "a\nb"]),
+        ("stdout P in ", "stdout F 2026-1", &["in ", "2026-1", "b"]),
+    ] {
+        let mut feed = Feed::new(DATED, 99);
+        feed.add(cri(&[first]), Boundary::BufferFull, 0);
+        assert_eq!(feed.add(cri(&[second, "stdout F b"]), Boundary::Final, 0), expected);
+    }
+}
+
+#[test]
+fn an_uncaught_exception_needs_no_match_to_be_one_error_record() {
+    let trace = "Traceback (most recent call last):\n  File \"a.py\", line 1, in f\nKeyError: 1";
+    let out = parse(DATED, 999, format!("a\n{trace}\nb\nc\n"));
+    assert_eq!(out.texts, ["a", trace, "b", "c"]);
+    assert_eq!(out.details[1], "ERROR 0");
+}
