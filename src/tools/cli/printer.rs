@@ -1,7 +1,7 @@
 //! Prints the records of `logdrive cat`: all of them, or only the last ones.
 
 use std::collections::VecDeque;
-use std::io::{self, Write};
+use std::io::{self, IsTerminal, Write};
 
 use clap::ValueEnum;
 
@@ -23,7 +23,7 @@ const REPORTS_SHOWN_MAX: usize = 10;
 
 #[derive(Clone, Copy, PartialEq, ValueEnum)]
 pub(crate) enum Format {
-    /// The raw message and a newline. Loss reports go to standard error.
+    /// The message and a newline, raw except on a terminal. Loss reports go to standard error.
     Text,
     /// One object per record. Invalid UTF-8 appears as "value_base64" in a message and as
     /// {"base64":"..."} in a key or attribute. A duplicate attribute name gets the suffix _2.
@@ -52,6 +52,7 @@ struct OmittedReports {
 struct Style {
     format: Format,
     shows_origin: bool,
+    is_terminal: bool,
     line: String,
 }
 
@@ -66,8 +67,10 @@ struct Held {
 }
 
 impl<W: Write> Printer<W> {
+    /// `out` must write to standard output.
     pub(crate) fn new(out: W, format: Format, shows_origin: bool) -> Self {
-        let style = Style { format, shows_origin, line: String::new() };
+        let is_terminal = io::stdout().is_terminal();
+        let style = Style { format, shows_origin, is_terminal, line: String::new() };
         Self { out, style, tail: None, omitted: OmittedReports::default(), has_records: false }
     }
 
@@ -166,9 +169,15 @@ impl Style {
             }
         }
         match self.format {
+            Format::Text if self.is_terminal => write_escaped_text(out, &record.view.message()),
             Format::Text => {
                 out.write_all(&record.view.message())?;
                 out.write_all(b"\n")
+            }
+            Format::Json if self.is_terminal => {
+                let mut json = Vec::new();
+                record_json::write(&mut json, record, origin)?;
+                write_escaped_json(out, &String::from_utf8_lossy(&json))
             }
             Format::Json => record_json::write(out, record, origin),
             Format::Line => {
@@ -178,6 +187,27 @@ impl Style {
             }
         }
     }
+}
+
+/// Keeps line endings and tabs, so that a stack trace stays readable.
+fn write_escaped_text(out: &mut impl Write, message: &[u8]) -> io::Result<()> {
+    for text in message.split(|byte| *byte == b'\n') {
+        let columns = line::without_line_ending(text).split(|byte| *byte == b'\t');
+        writeln!(out, "{}", Vec::from_iter(columns.map(line::plain)).join("\t"))?;
+    }
+    Ok(())
+}
+
+/// JSON itself requires escapes only below U+0020.
+fn write_escaped_json(out: &mut impl Write, json: &str) -> io::Result<()> {
+    for character in json.chars() {
+        if character != '\n' && line::controls_terminal(character) {
+            write!(out, "\\u{:04x}", u32::from(character))?;
+        } else {
+            write!(out, "{character}")?;
+        }
+    }
+    Ok(())
 }
 
 fn log_line(out: &mut String, record: &RecordView<'_>) {

@@ -21,7 +21,8 @@ use crate::record::line;
 use crate::tools::cli::delivery::Delivery;
 use crate::tools::cli::input::{Chunk, Counted, Input};
 use crate::tools::cli::target::Target;
-use crate::tools::cli::{Outcome, delivery, input, target};
+use crate::tools::cli::{Outcome, delivery, finder, input, target};
+use crate::tools::sidecar::files::parse::encoding;
 use crate::tools::stdio;
 
 /// How long to wait for input before checking for a stop signal.
@@ -39,7 +40,8 @@ const STANDARD_INPUT: &str = "-";
 ///
 /// Lines are sent unchanged; gzip and UTF-16 with a byte-order mark are decoded first. Reading
 /// pauses when the spool is full. On SIGTERM or SIGINT, lines that were read but cannot be spooled
-/// within a second are counted as refused (stopped).
+/// within a second are counted as refused (stopped). In input without line feeds, carriage returns
+/// end the lines.
 ///
 /// No checkpoint is kept: shipping a file twice duplicates it. Use "logdrive sidecar" to tail
 /// files. Records spooled by a killed run are delivered by the next run with the same spool and
@@ -141,7 +143,7 @@ impl Opened {
         let standard_input = [PathBuf::from(STANDARD_INPUT)];
         for path in if files.is_empty() { &standard_input } else { files } {
             if let Err(error) = opened.add(path) {
-                errors.push(format!("{}: {error}", path.display()));
+                errors.push(format!("{}: {error}", finder::shown(path)));
             }
         }
         if opened.inputs.is_empty() {
@@ -171,7 +173,7 @@ impl Opened {
         if metadata.is_dir() {
             return Err(io::ErrorKind::IsADirectory.into());
         }
-        let name = path.display().to_string();
+        let name = finder::shown(path);
         if metadata.is_file() {
             self.bytes += metadata.len();
             let source = Box::new(Counted { source: file, count: self.read.clone() });
@@ -192,6 +194,8 @@ struct Shipper<'a> {
     input: String,
     /// The number of lines read from the current input.
     lines: u64,
+    /// The start of the current input, which decides its line ending.
+    prefix: Vec<u8>,
     /// The incomplete current line.
     line: Vec<u8>,
     /// Lines that were refused as too large, over all inputs.
@@ -203,14 +207,27 @@ struct Shipper<'a> {
 impl<'a> Shipper<'a> {
     fn new(delivery: &'a mut Delivery, record_bytes_max: u64) -> Self {
         let (input, line) = (String::new(), Vec::new());
-        Self { delivery, record_bytes_max, input, lines: 0, line, too_large: 0, is_whole: true }
+        Self {
+            delivery,
+            record_bytes_max,
+            input,
+            lines: 0,
+            prefix: Vec::new(),
+            line,
+            too_large: 0,
+            is_whole: true,
+        }
     }
 
     /// Ships all input. Returns false if an input could not be read to its end.
     fn ship(mut self, chunks: &Receiver<Chunk>) -> bool {
         loop {
             match chunks.recv_timeout(POLL_INTERVAL) {
-                Ok(Chunk::Begin(name)) => (self.input, self.lines) = (name, 0),
+                Ok(Chunk::Begin(name)) => {
+                    self.input = name;
+                    self.lines = 0;
+                    self.prefix.clear();
+                }
                 Ok(Chunk::Bytes(bytes)) => self.ship_chunk(&bytes),
                 Ok(Chunk::End(error)) => self.end(error),
                 // The reader is blocked on an idle input, so everything that it read has been
@@ -242,8 +259,22 @@ impl<'a> Shipper<'a> {
     }
 
     /// Ships the lines that end in this chunk, and buffers the incomplete last one.
-    fn ship_chunk(&mut self, mut bytes: &[u8]) {
-        while let Some(end) = bytes.iter().position(|byte| *byte == b'\n') {
+    fn ship_chunk(&mut self, bytes: &[u8]) {
+        let room = encoding::PREFIX_BYTES - self.prefix.len();
+        self.prefix.extend_from_slice(&bytes[..room.min(bytes.len())]);
+
+        if encoding::uses_cr(&self.prefix, bytes) {
+            // The buffer may have a carriage return that was not known to end a line.
+            let buffered = std::mem::take(&mut self.line);
+            self.split(&buffered, b'\r');
+            self.split(bytes, b'\r');
+        } else {
+            self.split(bytes, b'\n');
+        }
+    }
+
+    fn split(&mut self, mut bytes: &[u8], ending: u8) {
+        while let Some(end) = memchr::memchr(ending, bytes) {
             self.append(&bytes[..end]);
             self.ship_line();
             bytes = &bytes[end + 1..];

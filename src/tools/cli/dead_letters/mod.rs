@@ -159,7 +159,7 @@ fn letters_text(out: &mut String, letters: &Letters, counts: &Counts) -> std::fm
     let Letters { name, instance, dir, .. } = letters;
     writeln!(out, "{name}/{instance}: logdrive cat {}", dir.display())?;
     for ((topic, reason), count) in counts {
-        writeln!(out, "  {count} records of {topic}: {reason}")?;
+        writeln!(out, "  {count} records of {topic}: {}", line::plain(reason.as_bytes()))?;
     }
     Ok(())
 }
