@@ -16,6 +16,7 @@
 //!   be redacted for all destinations.
 //! * `format`, `attributes`, `time_zone`, `codec`, `linger`, and other options for batches and the
 //!   spool: Inherited unless set, except `spool.order` and `adoption.former_hosts`.
+//! * `file.mode`: Inherited by a file, unless set.
 //! * The topic, `layout`, `rotate.*`, and options for protocols, connections and credentials: Never
 //!   inherited. Further streams keep their topics everywhere.
 //! * `name`, `ring.*`, `record.*`, `recorder`, `template`, `console`, `spool.sigbus_guard`, and

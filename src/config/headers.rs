@@ -19,6 +19,7 @@ use std::path::PathBuf;
 
 use zeroize::Zeroizing;
 
+use crate::config::quoting;
 use crate::outputs::request::CustomHeader;
 use crate::outputs::sasl::Secret;
 use crate::outputs::transport::private_file;
@@ -90,7 +91,9 @@ impl fmt::Display for SecretSource {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::File(path) => write!(f, "the file {}", path.display()),
-            Self::Variable(name) => write!(f, "the environment variable `{name}`"),
+            Self::Variable(name) => {
+                write!(f, "the environment variable `{}`", quoting::variable(name))
+            }
         }
     }
 }

@@ -2,7 +2,9 @@
 //!
 //! Each option's name, type, default, range, documentation and field are declared once, in `table`.
 
-use crate::config::error::{ConfigError, excerpt};
+use crate::config::error::ConfigError;
+use crate::config::headers::is_credential;
+use crate::config::quoting;
 use crate::config::value::{Accepts, Confidential, Kind, Value, advice};
 use crate::primitives::vec_map::VecMap;
 
@@ -68,9 +70,12 @@ impl OptionSpec {
     pub(super) fn invalid_value(&self, text: &str) -> ConfigError {
         let advice = advice(text, &self.accepts.kind).or_else(|| (self.explain)(text));
         let advice = advice.map_or(String::new(), |it| format!("; {it}"));
+        // A user may pass the secret itself where its file or variable is expected.
+        let is_hidden =
+            self.is_confidential || self.name == "sasl.extensions" || is_credential(self.name);
         ConfigError::InvalidValue {
             option: self.name,
-            value: excerpt(if self.is_confidential { Confidential::HIDDEN } else { text }),
+            value: quoting::value(if is_hidden { Confidential::HIDDEN } else { text }),
             allowed: format!("{}{advice}", self.accepts),
         }
     }

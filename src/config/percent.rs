@@ -1,6 +1,7 @@
 //! Percent-decoding of the parts of a URL.
 
-use crate::config::error::{ConfigError, excerpt};
+use crate::config::error::ConfigError;
+use crate::config::quoting;
 
 /// Decodes `%XX` escapes. All other characters, including `+`, are unchanged.
 pub(super) fn decode(text: &str) -> Result<String, ConfigError> {
@@ -15,7 +16,7 @@ pub(super) fn decode(text: &str) -> Result<String, ConfigError> {
         let (Some(high), Some(low)) = (hex(after.first()), hex(after.get(1))) else {
             return Err(ConfigError::Url(format!(
                 "`{}` has a % without two hexadecimal digits",
-                excerpt(text)
+                quoting::value(text)
             )));
         };
         bytes.push(high << 4 | low);
@@ -23,7 +24,9 @@ pub(super) fn decode(text: &str) -> Result<String, ConfigError> {
     }
     match String::from_utf8(bytes) {
         Ok(text) => Ok(text),
-        Err(_) => Err(ConfigError::Url(format!("`{}` is not UTF-8 when decoded", excerpt(text)))),
+        Err(_) => {
+            Err(ConfigError::Url(format!("`{}` is not UTF-8 when decoded", quoting::value(text))))
+        }
     }
 }
 

@@ -5,11 +5,11 @@
 
 use crate::config::endpoint::{self, Api};
 use crate::config::error::{ConfigError, excerpt, nearest};
-use crate::config::local;
 use crate::config::option::DESTINATION_PREFIX;
 use crate::config::percent::{decode, escape_fields, escape_time_formats};
 use crate::config::table::OPTIONS;
 use crate::config::target::{Target, parse_hosts};
+use crate::config::{local, quoting};
 use crate::outputs::SCHEMES;
 use crate::outputs::local::LocalTarget;
 use crate::outputs::request::HttpOptions;
@@ -151,7 +151,7 @@ fn parse_target(scheme: &str, authority: &str, path: &str) -> Result<(Target, bo
         (name, _) => (name, false, false),
     };
     let Some(known) = SCHEMES.iter().find(|known| known.name == name) else {
-        let (scheme, known) = (excerpt(scheme), schemes());
+        let (scheme, known) = (quoting::value(scheme), schemes());
         return problem(format!("the scheme `{scheme}` is not supported; expected one of {known}"));
     };
     let port = if is_prefixed { [80, 443][usize::from(tls)] } else { known.port(tls) };
@@ -171,11 +171,11 @@ fn parse_query(query: &str) -> Result<Vec<(String, String)>, ConfigError> {
     let mut parameters: Vec<(String, String)> = Vec::new();
     for pair in query.split('&').filter(|pair| !pair.is_empty()) {
         let Some((name, value)) = pair.split_once('=') else {
-            return problem(format!("the parameter `{}` has no value", excerpt(pair)));
+            return problem(format!("the parameter `{}` has no value", quoting::pair(pair)));
         };
         let name = decode(name)?;
         if parameters.iter().any(|(earlier, _)| *earlier == name) {
-            return problem(format!("the parameter `{}` is given twice", excerpt(&name)));
+            return problem(format!("the parameter `{}` is given twice", quoting::name(&name)));
         }
         let escape =
             if name.ends_with("rotate.pattern") { escape_fields } else { escape_time_formats };
@@ -183,7 +183,10 @@ fn parse_query(query: &str) -> Result<Vec<(String, String)>, ConfigError> {
         let literal = name.ends_with("layout").then(|| value.to_owned());
         // The value may be a credential, so the error omits it.
         let Some(value) = decode(&escape(value)).ok().or(literal) else {
-            return problem(format!("the value of `{}` has an invalid % escape", excerpt(&name)));
+            return problem(format!(
+                "the value of `{}` has an invalid % escape",
+                quoting::name(&name)
+            ));
         };
         parameters.push((name, value));
     }
@@ -225,7 +228,7 @@ fn split_query(query: &str) -> Result<(String, String), ConfigError> {
         };
         return Err(ConfigError::Url(format!(
             "unknown option `{}`; {hint} To send it to the server, use http.query",
-            excerpt(&name)
+            quoting::name(&name)
         )));
     }
     Ok((options.join("&"), forwarded.join("&")))

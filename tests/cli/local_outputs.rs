@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::io::{Read, Write};
+use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::Duration;
@@ -47,8 +48,6 @@ fn input(env: &TestEnv, text: &str) -> String {
 
 #[test]
 fn an_idle_client_closes_a_deleted_log_and_the_next_one_keeps_its_mode() {
-    use std::os::unix::fs::PermissionsExt;
-
     let env = TestEnv::new();
     let path = env.file("app.log");
     let log = Client::open(&file_url(&env, &path, "")).unwrap();
@@ -537,7 +536,7 @@ fn timed_full_pipe_does_not_split_a_long_line() {
 
 #[test]
 fn companions_and_rotated_files_get_the_owner_and_mode_of_the_log() {
-    use std::os::unix::fs::{MetadataExt, PermissionsExt, chown};
+    use std::os::unix::fs::{MetadataExt, chown};
     let env = TestEnv::new();
     let path = env.file("logs/app.log");
     fs::create_dir(env.file("logs")).unwrap();
@@ -557,4 +556,21 @@ fn companions_and_rotated_files_get_the_owner_and_mode_of_the_log() {
     for entry in entries() {
         assert_eq!(access(entry.metadata().unwrap()), expected, "{entry:?}");
     }
+}
+
+#[test]
+fn an_added_file_inherits_the_mode_unless_it_sets_one() {
+    let env = TestEnv::new();
+    let (dir, input) = (env.disk().display(), env.file("input"));
+    fs::write(&input, "line\n").unwrap();
+    let url = format!(
+        "file://{dir}/main?file.mode=600&ring.dir={dir}/rings&destination.a=file://{dir}/a\
+         &destination.b=file://{dir}/b&destination.b.file.mode=640&destination.c=stdout://"
+    );
+
+    let output = logdrive(&["ship", "--to", &url, input.to_str().unwrap()]);
+
+    assert!(output.status.success(), "{output:?}");
+    let mode = |name| fs::metadata(env.file(name)).unwrap().permissions().mode() & 0o777;
+    assert_eq!(["main", "a", "b"].map(mode), [0o600, 0o600, 0o640]);
 }

@@ -208,3 +208,51 @@ fn a_check_prints_ipv6_hosts_in_brackets() {
     let output = command.args(arguments).arg("--spool").arg(host.env.spool_dir()).output().unwrap();
     assert!(output.stdout.starts_with(url.as_bytes()), "{output:?}");
 }
+
+#[test]
+fn config_only_checks_without_secrets_or_a_spool() {
+    let host = Host::new();
+    let (dir, address) = (host.env.disk(), host.address);
+    fs::write(dir.join("a-file"), "").unwrap();
+    let run = |section: &str, flags: &[&str]| {
+        fs::write(dir.join("sidecar.toml"), format!("{section}\n[[tail]]\npath = 'x'")).unwrap();
+        let mut command = host.command(&["--config", "sidecar.toml", "--check"]);
+        let output = command.args(flags).current_dir(dir).output().unwrap();
+        (output.status.code().unwrap(), String::from_utf8(output.stderr).unwrap())
+    };
+    let to = |query: &str| format!("[destination.b]\nto = 'https://{address}/t?{query}'");
+
+    for section in [
+        &to("sasl.mechanism=plain&sasl.username=u&sasl.password_file=absent"),
+        &to("http.headers=X-Scope-OrgID:${file:absent}"),
+        &format!("[[http]]\nlisten = '{address}'\ntoken_file = 'absent'"),
+        "[kubernetes]\nnode = 'a'\ncredentials = 'absent'",
+        "[destination.b]\nto = 'file://./a-file/out.log'",
+        "set = ['spool.dir=a-file/spool']",
+    ] {
+        let (code, error) = run(section, &[]);
+        assert!(code == 2 && error.contains("--check --config-only"), "{section}: {error}");
+        assert_eq!(run(section, &["--config-only"]), (0, String::new()), "{section}");
+    }
+    for mistake in ["set = ['lingr=1s']", "[[http]]\nlisten = 'a'", "[kubernetes]\nnode = '?'"] {
+        let (code, error) = run(mistake, &[]);
+        assert!(code == 2 && !error.contains("--config-only"), "{mistake}: {error}");
+        assert_eq!(run(mistake, &["--config-only"]), (code, error));
+    }
+}
+
+#[test]
+fn check_warns_of_a_start_pattern_that_matches_no_line() {
+    let host = Host::new();
+    let tail = format!("[[tail]]\npath = '{}'\nrecords = '^2026-'", host.pattern());
+    for (text, warns) in [
+        ("a\nb\n", true),
+        ("2026-01-01T00:00:00Z stdout F a\n", true),
+        ("a\nb\nc\nd\n2026-01-01 e\n", false),
+        ("", false),
+    ] {
+        fs::write(host.log("a.log"), text).unwrap();
+        let (_, output, _) = check(&host, &tail);
+        assert_eq!(output.contains("no line matches"), warns, "{output}");
+    }
+}

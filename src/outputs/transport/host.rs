@@ -38,6 +38,10 @@ pub(crate) fn parse_host(text: &str, port_default: u16) -> Result<(String, u16),
         return Err(HostError::Empty);
     }
     let shown = || {
+        // As in `user:password@host` or `host;password=secret`.
+        if text.contains(['@', '=']) {
+            return "(hidden)".to_owned();
+        }
         let mut shown: String = text.chars().take(SHOWN_MAX).flat_map(char::escape_debug).collect();
         if text.chars().nth(SHOWN_MAX).is_some() {
             shown.push('…');

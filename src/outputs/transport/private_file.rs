@@ -29,7 +29,7 @@ const UTF16_BOMS: [&[u8]; 2] = [b"\xff\xfe", b"\xfe\xff"];
 ///
 /// Fails if the file is unreadable, larger than [`FILE_BYTES_MAX`], or UTF-16.
 pub(crate) fn read(path: &Path) -> Result<Zeroizing<Vec<u8>>, Unreadable> {
-    let unreadable = |reason: String| Unreadable { path: path.display().to_string(), reason };
+    let unreadable = |reason: String| Unreadable { path: shown(path), reason };
     let refused = |error: io::Error| unreadable(error.to_string());
     let file = File::open(path).map_err(refused)?;
     // Allocated at its full size, because a reallocation would leave copies of a secret behind.
@@ -46,6 +46,12 @@ pub(crate) fn read(path: &Path) -> Result<Zeroizing<Vec<u8>>, Unreadable> {
         bytes.drain(..UTF8_BOM.len());
     }
     Ok(bytes)
+}
+
+/// Returns `path` for a message, unless it is a key that was given in place of its file.
+fn shown(path: &Path) -> String {
+    let text = path.display().to_string();
+    if text.contains("-----BEGIN") { "PEM text that was given as a path".to_owned() } else { text }
 }
 
 #[cfg(test)]

@@ -88,7 +88,8 @@ pub(crate) enum Outcome {
 
 /// Parses the arguments of the process and runs the subcommand.
 pub fn main() -> ExitCode {
-    let arguments = match option_file::read_into(std::env::args_os().collect()) {
+    let given = Vec::from_iter(std::env::args_os());
+    let arguments = match option_file::read_into(given.clone()) {
         Ok(arguments) => arguments,
         Err(error) => {
             stdio::remark(format_args!("logdrive: {error}"));
@@ -96,8 +97,10 @@ pub fn main() -> ExitCode {
         }
     };
     // On a usage error clap prints it with a hint and exits with 2.
-    let parsed = Arguments::try_parse_from(&arguments)
-        .unwrap_or_else(|error| usage::with_tip(error, &arguments).exit());
+    let parsed = Arguments::try_parse_from(&arguments).unwrap_or_else(|mut error| {
+        option_file::hide_value(&mut error, &given, &arguments);
+        usage::with_tip(error, &arguments).exit()
+    });
     let outcome = match parsed.command {
         Command::Receive(arguments) => receive::run(arguments),
         Command::Ship(arguments) => ship::run(&arguments),

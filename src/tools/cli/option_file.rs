@@ -1,10 +1,12 @@
 //! The configuration file of `logdrive receive`, whose keys are the names of its flags.
 
 use std::ffi::OsString;
-use std::fs;
 use std::path::Path;
 
+use clap::error::{ContextKind, ContextValue};
 use toml::{Table, Value};
+
+use crate::config::file;
 
 const COMMAND: &str = "receive";
 const OPTION: &str = "--config";
@@ -21,16 +23,16 @@ pub(crate) fn read_into(mut arguments: Vec<OsString>) -> Result<Vec<OsString>, S
     }
     let Some(path) = path_in(&arguments) else { return Ok(arguments) };
     let path = Path::new(&path);
-    let text = fs::read_to_string(path).map_err(|error| format!("{}: {error}", path.display()))?;
-    let table: Table = text.parse().map_err(|error| format!("{}: {error}", path.display()))?;
+    let table: Table =
+        file::deserialize(path, |_, _| String::new()).map_err(|error| error.to_string())?;
     let mut options = Vec::new();
     for (name, value) in table {
-        let told = |text: String| [format!("--{name}").into(), text.into()];
+        // As an argument of its own, a value could be quoted as an unexpected one.
         match value {
             Value::Boolean(true) => options.push(format!("--{name}").into()),
             Value::Boolean(false) => {}
-            Value::String(text) => options.extend(told(text)),
-            Value::Integer(number) => options.extend(told(number.to_string())),
+            Value::String(text) => options.push(format!("--{name}={text}").into()),
+            Value::Integer(number) => options.push(format!("--{name}={number}").into()),
             Value::Float(_) | Value::Datetime(_) | Value::Array(_) | Value::Table(_) => {
                 let path = path.display();
                 return Err(format!("{path}: {name} must be a string, an integer or a boolean"));
@@ -39,6 +41,20 @@ pub(crate) fn read_into(mut arguments: Vec<OsString>) -> Result<Vec<OsString>, S
     }
     arguments.splice(2..2, options);
     Ok(arguments)
+}
+
+/// Names the file in place of a value that `error` quotes from it, which may be a secret. `given`
+/// is the command line, and `all` is what [`read_into`] has made of it.
+pub(crate) fn hide_value(error: &mut clap::Error, given: &[OsString], all: &[OsString]) {
+    let Some(path) = path_in(given) else { return };
+    let Some(ContextValue::String(quoted)) = error.get(ContextKind::InvalidValue) else { return };
+
+    let of_file = all.iter().filter(|argument| !given.contains(argument));
+    let mut pairs = of_file.filter_map(|argument| argument.to_str()?.split_once('='));
+    if pairs.any(|(_, value)| value == quoted) {
+        let place = format!("(see {})", path.display());
+        error.insert(ContextKind::InvalidValue, ContextValue::String(place));
+    }
 }
 
 fn path_in(arguments: &[OsString]) -> Option<OsString> {
@@ -53,6 +69,8 @@ fn path_in(arguments: &[OsString]) -> Option<OsString> {
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
     use super::*;
 
     fn read(arguments: &[&str]) -> Result<Vec<String>, String> {
@@ -69,9 +87,9 @@ mod tests {
         for given in [vec![config.as_str()], vec!["--config", path.to_str().unwrap()]] {
             let arguments = [vec!["logdrive", "receive"], given.clone(), vec!["--keep", "1h"]];
             let read = read(&arguments.concat()).unwrap();
-            let of_file = ["--connections-max", "7", "--consumers", "--keep", "30d"];
-            assert_eq!(read[2..7], of_file);
-            assert_eq!(read[7..], [given, vec!["--keep", "1h"]].concat());
+            let of_file = ["--connections-max=7", "--consumers", "--keep=30d"];
+            assert_eq!(read[2..5], of_file);
+            assert_eq!(read[5..], [given, vec!["--keep", "1h"]].concat());
         }
         assert_eq!(read(&["logdrive", "sidecar", &config]).unwrap().len(), 3, "its own");
         fs::write(&path, "keep = 1.5").unwrap();

@@ -6,7 +6,7 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
 use crate::Config;
-use crate::config::{ConfigError, Variable};
+use crate::config::{ConfigError, Variable, quoting};
 use crate::sys::sync::mutex::Mutex;
 use crate::tools::service;
 
@@ -45,11 +45,14 @@ pub(crate) struct Target {
     /// Set a client option; see docs/configuration.md. May be repeated.
     #[arg(long = "set", value_name = "NAME=VALUE")]
     set: Vec<String>,
+    /// See [`Config::skip_secrets`].
+    #[arg(skip)]
+    pub skips_secrets: bool,
 }
 
 impl Target {
     pub(crate) fn new(to: String, set: Vec<String>) -> Self {
-        Self { to, set }
+        Self { to, set, skips_secrets: false }
     }
 
     /// Like [`Target::config_with_destinations`], for a command that has only one destination.
@@ -78,6 +81,9 @@ impl Target {
         spool: Option<&Path>,
     ) -> Result<Config, Box<dyn Error>> {
         let mut config = Config::new();
+        if self.skips_secrets {
+            config.skip_secrets();
+        }
         let spool_dir = (defaults.spool_dir)().map(|dir| (SPOOL_VARIABLE, dir));
         config.load_environment(spool_dir)?;
         config.load_environment(std::env::vars_os())?;
@@ -94,8 +100,9 @@ impl Target {
             config.set("spool.dir", text.ok_or("the spool's path must be UTF-8")?)?;
         }
         for pair in &self.set {
-            let (name, value) =
-                pair.split_once('=').ok_or_else(|| format!("--set {pair}: expected NAME=VALUE"))?;
+            let (name, value) = pair
+                .split_once('=')
+                .ok_or_else(|| format!("--set {}: expected NAME=VALUE", quoting::pair(pair)))?;
             config.set(name, value)?;
         }
         // Validate now, so that conflicting options are reported before any file is opened.

@@ -59,13 +59,18 @@ impl Kubernetes {
         self.credentials.as_deref().unwrap_or(Path::new(CREDENTIALS))
     }
 
-    /// Checks the node's name, the server's address and the credentials, without connecting.
+    /// Checks the node's name.
     pub(crate) fn check(&self) -> Result<(), Box<dyn Error>> {
         let node = self.node();
         if !names::is_plain(node, NODE_BYTES_MAX) {
             let fix = "set --kubernetes-node to the pod's spec.nodeName";
             return Err(format!("invalid node name `{node}`: {fix}").into());
         }
+        Ok(())
+    }
+
+    /// Checks the server's address and the credentials, without connecting.
+    pub(crate) fn check_credentials(&self) -> Result<(), Box<dyn Error>> {
         Ok(ApiServer::new(self)?.check_credentials()?)
     }
 }

@@ -9,6 +9,7 @@ use serde::Deserialize;
 
 use super::security::Credentials;
 use crate::Client;
+use crate::config::quoting;
 use crate::outputs::transport::tls::Files;
 use crate::tools::sidecar::admission::{Policy, RecordLimits};
 use crate::tools::sidecar::settings;
@@ -100,7 +101,10 @@ impl Listen {
             Protocol::Otlp => "otlp",
             Protocol::Syslog => "syslog",
         };
-        format!("{kind} {}", self.listen)
+        match self.address() {
+            Ok(_) => format!("{kind} {}", self.listen),
+            Err(_) => format!("{kind} {}", quoting::value(&self.listen)),
+        }
     }
 
     /// Describes the listener's name, transports and authentication.
@@ -120,7 +124,7 @@ impl Listen {
         format!("{} ({})", self.name(), features.join(", "))
     }
 
-    /// Validates the section, including its certificate and token files, and registers its topic.
+    /// Validates the section and registers its topic.
     pub(crate) fn check(
         &self,
         client: &Client,
@@ -151,9 +155,13 @@ impl Listen {
         if let Some((_, message)) = conflicts.into_iter().find(|(applies, _)| *applies) {
             return Err(message.into());
         }
-        self.credentials()?;
         self.zone()?;
         self.policy(client, limits).map(drop)
+    }
+
+    /// Validates the certificate and token files.
+    pub(crate) fn check_credentials(&self) -> Result<(), Box<dyn Error>> {
+        self.credentials().map(drop)
     }
 
     /// Reads the certificate and token files.

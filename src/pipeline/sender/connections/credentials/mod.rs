@@ -23,7 +23,7 @@ use thiserror::Error;
 use zeroize::Zeroizing;
 
 use crate::config::{
-    HeaderTemplate, SaslMechanism, SaslSettings, SecretSource, Settings, TlsSettings,
+    HeaderTemplate, SaslMechanism, SaslSettings, SecretSource, Settings, TlsSettings, quoting,
 };
 use crate::outputs::request::CustomHeader;
 #[cfg(feature = "tls")]
@@ -380,7 +380,8 @@ impl CredentialSource {
         }
         if let Some(name) = &sasl.password_variable {
             let value = std::env::var(name);
-            let value = value.map_err(|_| CredentialsError::NoVariable(name.clone()))?;
+            let value = value
+                .map_err(|_| CredentialsError::NoVariable(quoting::variable(name).to_owned()))?;
             return first_line(Zeroizing::new(value.into_bytes()), "sasl.password_variable");
         }
         match &sasl.token_command {

@@ -49,6 +49,9 @@ pub(crate) struct Arguments {
     /// Validate the configuration and the files that it names, list the sources and exit.
     #[arg(long)]
     pub check: bool,
+    /// With --check, skip the secrets, certificates, spool and output files, as in a CI job.
+    #[arg(long, requires = "check")]
+    pub config_only: bool,
     /// At shutdown, read every file to its end, including an unterminated last line, for up to
     /// close.deadline. Use this where there is no next run, as in a pod.
     #[arg(long)]

@@ -65,7 +65,7 @@ pub(super) fn run(setup: Setup, arguments: &Arguments) -> Result<Outcome, Box<dy
 /// Returns the cause if the configuration was refused before anything was stopped. Only such a
 /// reload is retried, because it does not interrupt the sources.
 fn reload(running: &mut Running, arguments: &Arguments, previous: Option<&str>) -> Option<String> {
-    let checked = validation::load(arguments).and_then(|setup| {
+    let checked = validation::reload(arguments).and_then(|setup| {
         running.check_available(&setup)?;
         Ok(setup)
     });

@@ -10,6 +10,7 @@
 //! At the start, a listener whose address is in use retries every second. `--check` validates as a
 //! start does: it reads the certificates and credentials, and tests the spool directory and any
 //! output file. It binds no address and leaves no file, so it is safe beside a running sidecar.
+//! `--config-only` skips those files and directories.
 //!
 //! A destination's `name` selects its spool and checkpoints. By default, that of
 //! `[destination.audit]` is `sidecar-audit`. A `name` in the top-level `set` applies to all

@@ -5,7 +5,6 @@
 
 use std::collections::BTreeMap;
 use std::error::Error;
-use std::fs;
 use std::path::{Path, PathBuf};
 
 use crate::sys::fs::file::effective_user;
@@ -33,8 +32,6 @@ const SIDECAR: Defaults = Defaults {
 };
 /// The variable in which systemd passes a service's state directories.
 const STATE_DIRECTORY: &str = "STATE_DIRECTORY";
-/// The maximum size of the configuration file.
-const FILE_BYTES_MAX: u64 = 1 << 20;
 
 /// The destinations by name. The default destination has the empty name.
 pub(crate) type Setup = BTreeMap<String, Destination>;
@@ -60,12 +57,22 @@ pub(crate) struct ClientSetup {
     to: String,
     spool: Option<PathBuf>,
     set: Vec<String>,
+    scope: Scope,
+}
+
+/// What a setup is validated against.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Scope {
+    /// Nothing but the configuration. Such a setup cannot be run.
+    ConfigOnly,
+    /// Also the secrets, files and directories of this host.
+    Host,
 }
 
 /// The configuration file.
-#[derive(Debug, Default, Deserialize)]
+#[derive(Clone, Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields)]
-struct File {
+pub(super) struct File {
     to: Option<String>,
     spool: Option<PathBuf>,
     #[serde(default)]
@@ -84,7 +91,7 @@ struct File {
     syslog: Vec<Listen>,
 }
 
-#[derive(Debug, Deserialize)]
+#[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct FileDestination {
     to: String,
@@ -92,12 +99,20 @@ struct FileDestination {
     set: Vec<String>,
 }
 
-/// Builds the setup from the arguments and the configuration file that they name.
-pub(super) fn read(arguments: &Arguments) -> Result<Setup, Box<dyn Error>> {
-    let mut file = match &arguments.config {
-        Some(path) => read_file(path).map_err(|error| format!("{}: {error}", path.display()))?,
-        None => File::default(),
-    };
+/// Reads the configuration file that the arguments name, if any.
+pub(super) fn read_file(arguments: &Arguments) -> Result<File, config::ConfigError> {
+    match &arguments.config {
+        Some(path) => config::file::deserialize(path, fix),
+        None => Ok(File::default()),
+    }
+}
+
+/// Builds the setup from the arguments and their configuration file.
+pub(super) fn build(
+    arguments: &Arguments,
+    mut file: File,
+    scope: Scope,
+) -> Result<Setup, Box<dyn Error>> {
     file.tail.extend(arguments.files.section());
     file.kubernetes = arguments.kubernetes.apply(file.kubernetes);
     if file.kubernetes.is_some() && file.tail.is_empty() {
@@ -118,7 +133,7 @@ pub(super) fn read(arguments: &Arguments) -> Result<Setup, Box<dyn Error>> {
     if let Some(warning) = config::unexpanded_path("spool", spool) {
         warn_once(&warning);
     }
-    let setup = setup(file)?;
+    let setup = setup(file, scope)?;
     let is_idle = |one: &Destination| {
         one.files.is_empty() && one.listeners.is_empty() && one.journal.is_none()
     };
@@ -127,15 +142,6 @@ pub(super) fn read(arguments: &Arguments) -> Result<Setup, Box<dyn Error>> {
         return Err(text.into());
     }
     Ok(setup)
-}
-
-fn read_file(path: &Path) -> Result<File, Box<dyn Error>> {
-    if fs::metadata(path)?.len() > FILE_BYTES_MAX {
-        return Err(format!("the file exceeds {FILE_BYTES_MAX} bytes").into());
-    }
-    let text = fs::read_to_string(path)?;
-    toml::from_str(&text)
-        .map_err(|error| format!("{}{}", error.to_string().trim_end(), fix(&error, &text)).into())
 }
 
 /// Returns a hint to append to the message of `error`, which came from parsing the TOML `text`. The
@@ -162,11 +168,11 @@ fn nearest_field(message: &str) -> String {
     config::did_you_mean(name, unknown.split('`').skip(2).step_by(2))
 }
 
-fn setup(file: File) -> Result<Setup, Box<dyn Error>> {
+fn setup(file: File, scope: Scope) -> Result<Setup, Box<dyn Error>> {
     let (spool, set) = (file.spool, file.set);
     let mut setup = Setup::new();
     let mut add = |name: String, to: String, set: Vec<String>| {
-        let client = ClientSetup { to, spool: spool.clone(), set };
+        let client = ClientSetup { to, spool: spool.clone(), set, scope };
         let checked = client.config().map(drop);
         let (files, journal, listeners) = (Vec::new(), None, Vec::new());
         setup.insert(
@@ -268,7 +274,9 @@ impl ClientSetup {
 
     /// Builds the client's configuration. An error names the invalid option or part of the URL.
     pub(crate) fn config(&self) -> Result<Config, Box<dyn Error>> {
-        Target::new(self.to.clone(), self.set.clone()).config(&SIDECAR, self.spool.as_deref())
+        let mut target = Target::new(self.to.clone(), self.set.clone());
+        target.skips_secrets = self.scope == Scope::ConfigOnly;
+        target.config(&SIDECAR, self.spool.as_deref())
     }
 }
 

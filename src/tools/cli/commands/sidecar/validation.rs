@@ -8,7 +8,7 @@ use std::path::Path;
 use std::{fs, io, process};
 
 use super::arguments::Arguments;
-use super::setup::{self, Destination, Setup};
+use super::setup::{self, Destination, File, Scope, Setup};
 use crate::config::{Discovery, Settings};
 use crate::outputs::transport::discovery::{FileSource, HostSource};
 use crate::pipeline::credentials::CredentialReloader;
@@ -20,16 +20,44 @@ use crate::{Client, Config};
 
 /// Reads and validates the setup that the arguments describe.
 pub(super) fn load(arguments: &Arguments) -> Result<Setup, Box<dyn Error>> {
-    let setup = setup::read(arguments)?;
+    let file = setup::read_file(arguments)?;
+    if arguments.config_only {
+        return validate(arguments, file, Scope::ConfigOnly);
+    }
+
+    validate(arguments, file.clone(), Scope::Host).or_else(|error| {
+        validate(arguments, file, Scope::ConfigOnly)?;
+        let hint = "To validate without secrets or a spool, use --check --config-only.";
+        Err(format!("{error}\n{hint}").into())
+    })
+}
+
+/// Like [`load`], for a running sidecar.
+pub(super) fn reload(arguments: &Arguments) -> Result<Setup, Box<dyn Error>> {
+    validate(arguments, setup::read_file(arguments)?, Scope::Host)
+}
+
+fn validate(arguments: &Arguments, file: File, scope: Scope) -> Result<Setup, Box<dyn Error>> {
+    let setup = setup::build(arguments, file, scope)?;
     for (name, destination) in &setup {
-        check(destination).map_err(|error| setup::of_destination(name, error))?;
+        check(destination, scope).map_err(|error| setup::of_destination(name, error))?;
     }
     Ok(setup)
 }
 
-fn check(destination: &Destination) -> Result<(), Box<dyn Error>> {
+fn check(destination: &Destination, scope: Scope) -> Result<(), Box<dyn Error>> {
     let settings = destination.client.config()?.settings()?;
     check_sources(destination, &settings)?;
+    if scope == Scope::ConfigOnly {
+        return Ok(());
+    }
+
+    if let Some(kubernetes) = &destination.kubernetes {
+        kubernetes.check_credentials().map_err(|error| format!("kubernetes: {error}"))?;
+    }
+    for listen in &destination.listeners {
+        listen.check_credentials().map_err(|error| format!("{}: {error}", listen.name()))?;
+    }
     CredentialReloader::check(&settings)?;
     if let Some(place) = &settings.local.place {
         place.check()?;
