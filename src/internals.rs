@@ -145,7 +145,7 @@ pub mod record {
         pub use crate::record::width::{Padding, Width};
     }
     pub mod redact {
-        pub use crate::record::redact::Names;
+        pub use crate::record::redact::{Names, remove_echoes};
     }
 }
 

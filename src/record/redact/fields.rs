@@ -16,6 +16,8 @@ const QUOTING_DEPTH_MAX: usize = 4;
 /// The limit on the path of a nested field, such as `user.card.number`, when it is matched against
 /// the names to redact. Only this many bytes at the end of the parent's path are considered.
 pub(super) const PATH_BYTES_MAX: usize = 256;
+/// The HTTP authentication schemes whose credentials follow as a second word.
+const SCHEMES: [&[u8]; 2] = [b"bearer", b"basic"];
 
 struct Edit {
     value: Range<usize>,
@@ -122,15 +124,34 @@ fn scan_string(
     if depth == QUOTING_DEPTH_MAX {
         return vec![Edit { value: contents, quote: 0..0 }];
     }
-    let (mut decoded, mut offsets) = (Vec::new(), Vec::new());
-    unescape(&text[contents.clone()], |byte, offset| {
-        decoded.push(byte);
-        offsets.push(contents.start + offset);
-    });
-    offsets.push(contents.end);
-    let locate = |range: Range<usize>| offsets[range.start]..offsets[range.end];
-    let edits = scan(names, path, &decoded, depth + 1).into_iter();
+    let string = Unescaped::new(text, contents);
+    let locate = |range| string.locate(range);
+    let edits = scan(names, path, &string.bytes, depth + 1).into_iter();
     edits.map(|edit| Edit { value: locate(edit.value), quote: locate(edit.quote) }).collect()
+}
+
+/// The decoded contents of a quoted string.
+pub(super) struct Unescaped {
+    pub(super) bytes: Vec<u8>,
+    /// The offset in the original text of each byte, and of the end.
+    offsets: Vec<usize>,
+}
+
+impl Unescaped {
+    pub(super) fn new(text: &[u8], contents: Range<usize>) -> Self {
+        let mut string = Self { bytes: Vec::new(), offsets: Vec::new() };
+        unescape(&text[contents.clone()], |byte, offset| {
+            string.bytes.push(byte);
+            string.offsets.push(contents.start + offset);
+        });
+        string.offsets.push(contents.end);
+        string
+    }
+
+    /// Returns where a range of the decoded bytes is in the original text.
+    pub(super) fn locate(&self, range: Range<usize>) -> Range<usize> {
+        self.offsets[range.start]..self.offsets[range.end]
+    }
 }
 
 /// Decodes the backslash escapes in `text`, such as `\n` and `\u00e9`. Passes each resulting byte
@@ -219,7 +240,12 @@ fn value_at(text: &[u8], start: usize, quote: Range<usize>, is_nested: bool) -> 
         let end = closing(start);
         return (Edit { value: start + 1..end, quote: 0..0 }, end + 1);
     }
-    let (mut end, mut depth) = (start, 0_usize);
+    // An adapter has masked this value, so a separator after it belongs to the formatter's pattern.
+    if let Some([b' ' | b',' | b';' | b'|', ..]) = text[start..].strip_prefix(REDACTED.as_bytes()) {
+        let end = start + REDACTED.len();
+        return (Edit { value: start..end, quote }, end);
+    }
+    let (mut end, mut depth) = (start + cut_marker_bytes(&text[start..]), 0_usize);
     while let Some(&byte) = text.get(end) {
         match byte {
             0x1b => end = end.max(after_colors(text, end).saturating_sub(1)),
@@ -228,6 +254,9 @@ fn value_at(text: &[u8], start: usize, quote: Range<usize>, is_nested: bool) -> 
             b'}' | b']' | b')' if depth > 0 => depth -= 1,
             _ if depth > 0 => {}
             b'}' | b']' | b')' | b',' if is_nested => break,
+            b' ' | b'\t' if !is_nested && ends_in_scheme(&text[start..end]) => {
+                end = skip(text, end, |byte| matches!(byte, b' ' | b'\t')) - 1;
+            }
             b' ' | b'\t' | b'\r' | b'\n' | b'&' if !is_nested => break,
             _ => {}
         }
@@ -235,6 +264,25 @@ fn value_at(text: &[u8], start: usize, quote: Range<usize>, is_nested: bool) -> 
     }
     let end = start + text[start..end.min(text.len())].trim_ascii_end().len();
     (Edit { value: start..end, quote }, end)
+}
+
+/// Returns whether the last word of an unquoted `value` is one of the [`SCHEMES`].
+fn ends_in_scheme(value: &[u8]) -> bool {
+    let word = value.rsplit(|byte| matches!(byte, b' ' | b'\t' | b'=')).next().unwrap_or_default();
+    let word = without_final_colors(&word[after_colors(word, 0)..]);
+    SCHEMES.iter().any(|scheme| word.eq_ignore_ascii_case(scheme))
+}
+
+/// Returns the length of a `[REDACTED]` that starts `value` and that a formatter has truncated, or
+/// else 0. Its bracket is never closed, so the rest of the line would count as the value.
+fn cut_marker_bytes(value: &[u8]) -> usize {
+    if !value.starts_with(b"[R") {
+        return 0;
+    }
+    let length = skip(value, 1, |byte| byte.is_ascii_alphanumeric());
+    let is_cut = REDACTED.as_bytes().starts_with(&value[..length])
+        && !value.starts_with(REDACTED.as_bytes());
+    if is_cut { length } else { 0 }
 }
 
 /// If a quoted string starts at offset `at`, returns the offset of its closing quote. Returns
@@ -249,7 +297,7 @@ fn string_end(text: &[u8], at: usize) -> Option<usize> {
     })
 }
 
-fn closing_quote(text: &[u8], opening: usize) -> Option<usize> {
+pub(super) fn closing_quote(text: &[u8], opening: usize) -> Option<usize> {
     let mut at = opening + 1;
     while *text.get(at)? != text[opening] {
         at += if text[at] == b'\\' { 2 } else { 1 };
@@ -265,6 +313,6 @@ fn is_quote(byte: u8) -> bool {
     matches!(byte, b'"' | b'\'')
 }
 
-fn is_word(byte: u8) -> bool {
+pub(super) fn is_word(byte: u8) -> bool {
     byte.is_ascii_alphanumeric() || matches!(byte, b'_' | b'-' | b'.') || !byte.is_ascii()
 }

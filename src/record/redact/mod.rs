@@ -4,8 +4,11 @@
 //! arguments (`arguments`).
 //!
 //! Names match whole dot-separated segments, ignoring ASCII case. A redacted attribute's value of
-//! at least four bytes is also replaced in a message that is not JSON, in its template and in an
-//! exception, as for loguru's `info("{password}", password=x)`.
+//! at least four bytes is also replaced in the message, its template and an exception (`echoes`),
+//! as for loguru's `info("{password}", password=x)`.
+//!
+//! A formatter can print a field in any form, so adapters mask listed fields before it runs. They
+//! ask [`Names::contains`] which those are.
 //!
 //! Redaction has these limits:
 //!
@@ -13,6 +16,7 @@
 //!   core dumps.
 //! * Positional arguments, record keys, the `attributes` option and prose such as `password: x` are
 //!   not redacted. An unquoted value ends at whitespace or `&`, or inside brackets at a comma.
+//!   It includes the word after `Bearer` or `Basic`.
 //! * The `template` attribute keeps a value whose name is an argument, as in `%s=x`.
 //! * A redacted attribute's value is not found in a message if it is escaped or nested there, or if
 //!   an inner scope or child logger has replaced that attribute.
@@ -20,6 +24,7 @@
 //! * Batches that are already in a spool, or that a relay forwards, are not changed.
 
 mod arguments;
+mod echoes;
 mod fields;
 mod screen;
 #[cfg(test)]
@@ -31,6 +36,7 @@ use std::borrow::Cow;
 use crate::primitives::names::{LINE_NAME, TEMPLATE_NAME, is_reserved};
 use crate::record::RecordView;
 use crate::record::redact::arguments::SecretArguments;
+pub use crate::record::redact::echoes::remove_echoes;
 pub(crate) use crate::record::redact::screen::Screen;
 use crate::record::text::Text;
 use crate::record::utf16::Utf16;
@@ -39,10 +45,7 @@ use crate::record::value::{Fields, FieldsBuf, Kind, Value};
 /// The maximum length in bytes of the `redact` option's list of names.
 pub(crate) const LIST_BYTES_MAX: usize = 2048;
 /// The text that replaces a redacted value.
-const REDACTED: &str = "[REDACTED]";
-/// The minimum length of a redacted attribute's value for it to be removed from the message too.
-/// Shorter values would match by chance.
-const ECHO_BYTES_MIN: usize = 4;
+pub(crate) const REDACTED: &str = "[REDACTED]";
 /// The longest name and specification of a placeholder, which bounds the search for it.
 const PLACEHOLDER_BYTES_MAX: usize = 64;
 
@@ -68,6 +71,17 @@ impl Names {
                 })
             })
         })
+    }
+
+    /// Returns whether `path` must be redacted, or is the parent in a name such as `card.number`.
+    pub fn contains_part_of(&self, path: &[u8]) -> bool {
+        let mut suffixes =
+            self.0.iter().flat_map(|name| name.match_indices('.').map(|(at, _)| &name[at..]));
+        self.contains(path)
+            || suffixes.any(|suffix| {
+                self.contains(&[path, suffix.as_bytes()].concat())
+                    && !self.contains(suffix.as_bytes())
+            })
     }
 
     /// Returns a redacted copy of a record's attributes and message. `context` has the record's
@@ -117,6 +131,8 @@ impl Names {
 #[derive(Debug)]
 pub(super) struct Redactor {
     names: Names,
+    /// The redacted values of the current record and its context.
+    secrets: Vec<Text>,
     attributes: FieldsBuf,
     body: Vec<u8>,
     format: Vec<u8>,
@@ -126,6 +142,7 @@ impl Redactor {
     pub(super) fn new(list: &str) -> Self {
         Self {
             names: Names::new(list),
+            secrets: Vec::new(),
             attributes: FieldsBuf::unbounded(),
             body: Vec::new(),
             format: Vec::new(),
@@ -146,8 +163,7 @@ impl Redactor {
         self.fill(record.fields(), context, masked.as_deref().unwrap_or(record.body));
         let mut format = record.format;
         if let Some(template) = format
-            && let Cow::Owned(masked) =
-                self.redact_template(template, record.body, record.fields(), context)
+            && let Cow::Owned(masked) = self.redact_template(template, record.body)
         {
             self.format = masked;
             format = Some(&self.format);
@@ -157,8 +173,11 @@ impl Redactor {
     }
 
     fn fill(&mut self, attributes: Fields<'_>, context: Fields<'_>, message: &[u8]) {
-        let body = fields::redact(&self.names, b"", message);
-        let body = self.without_echoes(body, attributes, context);
+        self.secrets.clear();
+        self.collect_secrets(attributes);
+        self.collect_secrets(context);
+
+        let body = self.redact_text(message);
         self.attributes.clear();
         // Each exception attribute is searched only once, so that repeated names cannot multiply
         // the work.
@@ -171,7 +190,7 @@ impl Redactor {
                 && name == LINE_NAME.as_bytes()
             {
                 let has_secret = *body != *message;
-                let line = self.redact_line(line, has_secret, attributes, context);
+                let line = self.redact_line(line, has_secret);
                 let line = line.unwrap_or_else(|| [&body[..], b"\n"].concat().into());
                 self.attributes.push(name, Value::String(&line));
             } else if !is_reserved && self.names.contains(name) {
@@ -182,13 +201,14 @@ impl Redactor {
                 && name == TEMPLATE_NAME.as_bytes()
             {
                 // A template's hash must be the same as for a call with deferred formatting.
-                let template = self.redact_template(template, message, attributes, context);
+                let template = self.redact_template(template, message);
                 self.attributes.push(name, Value::String(&template));
             } else if let Value::String(text) = value
                 && exception.iter_mut().any(|it| it.take_if(|it| *it == name).is_some())
             {
-                let text = self.without_echoes(text.into(), attributes, context);
-                self.copy(name, name, Value::String(&text));
+                let text =
+                    self.without_echoes(text, |text| fields::redact(&self.names, name, text));
+                self.attributes.push(name, Value::String(&text));
             } else {
                 self.copy(name, name, value);
             }
@@ -199,16 +219,9 @@ impl Redactor {
 
     /// Redacts a formatter's line. Returns `None` if the message `has_secret` and the line is in a
     /// charset in which that cannot be found.
-    fn redact_line<'a>(
-        &self,
-        line: &'a [u8],
-        has_secret: bool,
-        attributes: Fields<'_>,
-        context: Fields<'_>,
-    ) -> Option<Cow<'a, [u8]>> {
+    fn redact_line<'a>(&self, line: &'a [u8], has_secret: bool) -> Option<Cow<'a, [u8]>> {
         let redact = |text: &[u8]| {
-            let redacted = fields::redact(&self.names, b"", text);
-            let redacted = self.without_echoes(redacted, attributes, context);
+            let redacted = self.redact_text(text);
             (*redacted != *text).then(|| redacted.into_owned())
         };
         let in_utf16 = || {
@@ -223,40 +236,48 @@ impl Redactor {
         (is_legible || !has_secret).then_some(line.into())
     }
 
-    fn redact_template<'a>(
-        &self,
-        template: &'a [u8],
-        message: &[u8],
-        attributes: Fields<'_>,
-        context: Fields<'_>,
-    ) -> Cow<'a, [u8]> {
-        let template = self.names.mask_template(template, message);
-        self.without_echoes(template, attributes, context)
+    fn redact_template<'a>(&self, template: &'a [u8], message: &[u8]) -> Cow<'a, [u8]> {
+        self.without_echoes(template, |text| self.names.mask_template(text, message))
     }
 
-    /// Masks each occurrence in `text` of a value that the record or its context has redacted.
+    fn redact_text<'a>(&self, text: &'a [u8]) -> Cow<'a, [u8]> {
+        self.without_echoes(text, |text| fields::redact(&self.names, b"", text))
+    }
+
+    /// Applies `scan`, which finds fields by name, and masks each occurrence of a redacted value.
     fn without_echoes<'a>(
         &self,
-        mut text: Cow<'a, [u8]>,
-        attributes: Fields<'_>,
-        context: Fields<'_>,
+        text: &'a [u8],
+        scan: impl Fn(&[u8]) -> Cow<'_, [u8]>,
     ) -> Cow<'a, [u8]> {
-        self.remove_echoes_of(attributes, &mut text);
-        self.remove_echoes_of(context, &mut text);
+        let is_word = |secret: &&Text| secret.as_bytes().iter().copied().all(fields::is_word);
+        let mut text = Cow::from(text);
+
+        // The scan may mask only the first of several words, and the rest would not be recognized.
+        for secret in self.secrets.iter().filter(|secret| !is_word(secret)) {
+            remove_echoes(&mut text, secret.as_bytes());
+        }
+        if let Cow::Owned(scanned) = scan(&text) {
+            text = scanned.into();
+        }
+        // A single word may also be a name, which the scan had to see.
+        for secret in self.secrets.iter().filter(is_word) {
+            remove_echoes(&mut text, secret.as_bytes());
+        }
         text
     }
 
-    fn remove_echoes_of(&self, attributes: Fields<'_>, text: &mut Cow<'_, [u8]>) {
+    fn collect_secrets(&mut self, attributes: Fields<'_>) {
         for (name, value) in attributes {
             if is_reserved(name) {
                 // The members of a resource or scope are attributes too.
                 if let Value::Map(members) = value {
-                    self.remove_echoes_of(members, text);
+                    self.collect_secrets(members);
                 }
             } else if self.names.contains(name) {
                 let mut secret = Text::default();
                 value.write_text(&mut secret);
-                remove_echoes(text, secret.as_bytes());
+                self.secrets.push(secret);
             }
         }
     }
@@ -316,21 +337,5 @@ fn pair_key(mut members: Fields<'_>) -> Option<&[u8]> {
     match (members.next()?.1, members.nth(1)) {
         (Value::String(key) | Value::Bytes(key), None) => Some(key),
         _ => None,
-    }
-}
-
-/// Replaces each occurrence of the sensitive attribute `value` in the message `body`, because a
-/// logging framework may have formatted the attribute into the message too. A message that is a
-/// JSON object is skipped, since this could make it invalid; the `fields` module redacts it by key.
-fn remove_echoes(body: &mut Cow<'_, [u8]>, value: &[u8]) {
-    if value.len() >= ECHO_BYTES_MIN
-        && let (Ok(text), Ok(value)) = (str::from_utf8(body), str::from_utf8(value))
-        && text.contains(value)
-        && !FieldsBuf::unbounded().push_json_members(body)
-    {
-        // Earlier replacements are not searched again, which bounds the growth of the message.
-        let parts: Vec<_> =
-            text.split(REDACTED).map(|part| part.replace(value, REDACTED)).collect();
-        *body = parts.join(REDACTED).into_bytes().into();
     }
 }

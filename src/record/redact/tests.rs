@@ -55,6 +55,50 @@ fn fields_are_found_in_common_notations() {
 }
 
 #[test]
+fn a_value_includes_the_word_after_an_authentication_scheme() {
+    for (text, expected) in [
+        ("password=Bearer abc next", "password=# next"),
+        ("password = BASIC \t YTpi==&n=1", "password = #&n=1"),
+        ("password=bearer \"a b\" next", "password=# next"),
+        ("password=basic password=Bearer abc next", "password=# next"),
+        ("password=\x1b[1mBearer\x1b[0m abc next", "password=\x1b[1m# next"),
+        (r#"{"m":"password=Bearer abc next"}"#, r#"{"m":"password=# next"}"#),
+        ("password=Bearer \nnext", "password=# \nnext"),
+        ("password=Bearer ", "password=# "),
+        ("password=pallbearer next", "password=# next"),
+    ] {
+        assert_eq!(redact(text), expected.replace('#', REDACTED));
+    }
+}
+
+#[test]
+fn an_adapters_replacement_does_not_hide_the_rest_of_the_line() {
+    for line in
+        ["password=[REDACTED], n=1", "password=[REDACTED]|paid", "[password=[REDACTED] n=1]"]
+    {
+        assert_eq!(redact(line), line);
+    }
+    assert_eq!(redact("password=[RED paid"), "password=[REDACTED] paid");
+    assert_eq!(redact("[password=[RED] paid"), "[password=[REDACTED]] paid");
+    assert_eq!(redact("password=[REAL, a] paid"), "password=[REDACTED] paid");
+}
+
+#[test]
+fn a_known_value_is_removed_whole() {
+    for (secret, message, expected) in [
+        ("open sesame", "password=open sesame next", "password=# next"),
+        ("password", "password=other", "#=#"),
+        ("1234", r#"{"1234":1234,"m":"a 1234"}"#, r#"{"1234":1234,"m":"a #"}"#),
+        ("né\"e", r#"{"m":"a n\u00e9\"e \né\"e"}"#, r#"{"m":"a # \né\"e"}"#),
+    ] {
+        let mut given = FieldsBuf::default();
+        given.push("password", Value::String(secret.as_bytes()));
+        let (_, masked) = names().redacted(given.fields(), Fields::default(), message.as_bytes());
+        assert_eq!(String::from_utf8(masked).unwrap(), expected.replace('#', REDACTED));
+    }
+}
+
+#[test]
 fn secrets_are_redacted_in_pairs_and_in_messages() {
     let json =
         r#"{"exception.message":"bad SECRET","password":"SECRET","h":[["password","SECRET"]]}"#;
@@ -90,6 +134,7 @@ fn a_template_loses_a_value_and_keeps_a_placeholder() {
     for (template, message, expected) in [
         ("?password=hush took %d", "?password=hush took 3", "?password=[REDACTED] took %d"),
         ("?password=%s took %d", "?password=hush took 3", "?password=%s took %d"),
+        ("password=Bearer hush {}", "password=Bearer hush 3", "password=# {}"),
         ("password={}", "password=hush", "password={}"),
         ("password={hush} {}", "password={hush} 3", "password=[REDACTED] {}"),
         ("password=%s&password=a", "password=b&password=a", "password=#&password=#"),
