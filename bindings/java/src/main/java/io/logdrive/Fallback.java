@@ -23,7 +23,6 @@ final class Fallback {
 
   private static final Pattern REDACT = Pattern.compile("[?&]redact=([^&]*)");
   private static final Pattern MEMORY = Pattern.compile("memory:///?([^?]*).*");
-  private static final String REDACTED = "[REDACTED]";
   /** Further records are printed. */
   private static final int RECORDS_MAX = 100_000;
 
@@ -62,7 +61,7 @@ final class Fallback {
       unavailable++;
     }
     Map<String, String> attributes = new LinkedHashMap<>(record.attributes());
-    attributes.replaceAll((name, value) -> redact(name).equals(name) ? redact(value) : REDACTED);
+    attributes.replaceAll((name, value) -> isRedacted(name) ? Redaction.TEXT : redact(value));
     String text = redact(record.text());
     if (memoryTopic != null && records.size() < RECORDS_MAX) {
       String topic = record.topic() == null ? memoryTopic : record.topic();
@@ -101,8 +100,16 @@ final class Fallback {
     return taken;
   }
 
+  boolean redacts() {
+    return secrets != null;
+  }
+
+  boolean isRedacted(String name) {
+    return !redact(name).equals(name);
+  }
+
   /** Coarser than the core: hides everything after the first redacted name. */
   private String redact(String text) {
-    return secrets == null ? text : secrets.matcher(text).replaceFirst("$1 " + REDACTED);
+    return secrets == null ? text : secrets.matcher(text).replaceFirst("$1 " + Redaction.TEXT);
   }
 }

@@ -64,6 +64,12 @@ final class Native {
   /** A reply with the lowest enabled severity, the lowest one that needs no origin, the own level and the override. */
   static native byte[] levels(long client);
 
+  /** Whether the option {@code redact} lists the name. True if the client is unknown. */
+  static native boolean isRedacted(long client, byte[] name);
+
+  /** The text with each occurrence of the value masked, or null after a failure. All are UTF-8. */
+  static native byte[] withoutValue(byte[] text, byte[] value);
+
   static native int setLevel(long client, int severity);
 
   /** A code; unless it is 0, {@code error} may begin with the reason in UTF-8. */

@@ -2,6 +2,8 @@ package io.logdrive.jul;
 
 import io.logdrive.Attributes;
 import io.logdrive.internal.AppenderCore;
+import io.logdrive.internal.Masking;
+import java.lang.reflect.Constructor;
 import java.lang.reflect.Method;
 import java.util.Map;
 import java.util.logging.LogRecord;
@@ -24,6 +26,8 @@ final class JbossRecord {
         }
       };
 
+  private final Constructor<?> copier;
+  private final Method setMdc;
   private final Method message;
   private final Method mdc;
   private final Method ndc;
@@ -33,6 +37,8 @@ final class JbossRecord {
 
   private JbossRecord(Class<?> type) {
     try {
+      copier = type.getConstructor(type);
+      setMdc = type.getMethod("setMdc", Map.class);
       message = type.getMethod("getFormattedMessage");
       mdc = type.getMethod("getMdcCopy");
       ndc = type.getMethod("getNdc");
@@ -53,6 +59,18 @@ final class JbossRecord {
   /** Applies printf arguments too. */
   String message(LogRecord record) throws ReflectiveOperationException {
     return (String) message.invoke(record);
+  }
+
+  /** Returns a copy whose MDC is masked, or the record itself if that has no listed entry. */
+  LogRecord masked(LogRecord record, Masking masking) throws ReflectiveOperationException {
+    Map<?, ?> context = masking.entries((Map<?, ?>) mdc.invoke(record));
+    if (!masking.hasSecrets()) {
+      return record;
+    }
+
+    LogRecord copy = (LogRecord) copier.newInstance(record);
+    setMdc.invoke(copy, context);
+    return copy;
   }
 
   String threadName(LogRecord record) throws ReflectiveOperationException {

@@ -7,6 +7,7 @@ import io.logdrive.Severity;
 import io.logdrive.internal.AppenderCore;
 import io.logdrive.internal.Environment;
 import io.logdrive.internal.EventBuffer;
+import io.logdrive.internal.Masking;
 import io.logdrive.internal.Texts;
 import java.io.UnsupportedEncodingException;
 import java.util.HashMap;
@@ -225,7 +226,7 @@ public final class LogdriveHandler extends Handler {
       Code code =
           formatter == null
               ? open.log(severity, null, text(record, jboss), describe(record, jboss, time, open, buffer.attributes))
-              : open.log(severity, null, bytes.of(formatter.format(record)), bytes.charset, buffer.attributes, null);
+              : open.log(severity, null, line(formatter, record, jboss, open), bytes.charset, buffer.attributes, null);
       // Closed meanwhile by the JVM's hook: nobody's error.
       String report = code == Code.CLOSED ? null : open.report(code);
       if (report != null) {
@@ -236,6 +237,19 @@ public final class LogdriveHandler extends Handler {
       open.countFailure();
       reportError(null, as(defect), ErrorManager.FORMAT_FAILURE);
     }
+  }
+
+  /** Only the records of JBoss LogManager have fields to mask. */
+  private byte[] line(Formatter formatter, LogRecord record, JbossRecord jboss, AppenderCore open) throws ReflectiveOperationException {
+    Masking masking = jboss == null ? null : Masking.of(open.client());
+    LogRecord shown = masking == null ? record : jboss.masked(record, masking);
+    byte[] output = bytes.of(formatter.format(shown));
+    if (shown == record) {
+      return output;
+    }
+
+    masking.searchOutputIfRepeated(text(shown, jboss), shown.getThrown() != null);
+    return masking.finish(output, bytes.charset);
   }
 
   /** Like a {@code StreamHandler}, writes the header before the first record or the footer. */

@@ -8,6 +8,7 @@ import io.logdrive.internal.AppenderCore;
 import io.logdrive.internal.EventBuffer;
 import io.logdrive.internal.Line;
 import io.logdrive.internal.Margins;
+import io.logdrive.internal.Masking;
 import io.logdrive.internal.Records;
 import io.logdrive.internal.StackTraces;
 import io.logdrive.internal.Texts;
@@ -120,12 +121,16 @@ public final class LogdriveAppender extends AbstractAppender {
         return code != null ? code : log(event, severity, key, describe(event, time, core, buffer), core, buffer.text);
       }
       Map<String, String> context = core.hasRecorder() ? event.getContextData().toMap() : null;
-      Code code = time > 0 && line != null ? line.log(core, severity, key, event, Messages.unformatted(event), buffer, context) : null;
+      Masking masking = Masking.of(core.client());
+      LogEvent shown = masking == null ? event : MaskedEvent.of(event, masking);
+      boolean isSearched = masking != null && masking.searchesOutput();
+      Code code = time > 0 && line != null && !isSearched ? line.log(core, severity, key, shown, Messages.unformatted(shown), buffer, context) : null;
       if (code != null) {
         return code;
       }
       Charset charset = layout instanceof StringLayout ? ((StringLayout) layout).getCharset() : null;
-      return core.log(severity, key, layout.toByteArray(event), charset, buffer.attributes, context);
+      byte[] output = layout.toByteArray(shown);
+      return core.log(severity, key, isSearched ? masking.finish(output, charset) : output, charset, buffer.attributes, context);
     } catch (RuntimeException | Error defect) {
       // Log4j reports it, according to ignoreExceptions.
       core.countFailure();

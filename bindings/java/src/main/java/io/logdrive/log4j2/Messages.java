@@ -131,21 +131,33 @@ final class Messages {
 
   /** Adds the entries of a map that was logged in place of a text, unless that text hides any. */
   static void putLoggedMap(Message message, CharSequence text, Attributes attributes) {
+    Map<?, ?> entries = loggedMap(message, text);
+    if (entries != null) {
+      entries.forEach((name, value) -> attributes.put(Texts.of(name), value));
+    }
+  }
+
+  /** Returns the entries that {@link #putLoggedMap} would add, or null. It formats no other kind of message. */
+  static Map<?, ?> loggedMap(Message message) {
+    boolean isMap = !hasOnlyText(message) && parameterCount(message) == 1 && message.getParameters()[0] instanceof Map;
+    return isMap ? loggedMap(message, text(message, new StringBuilder())) : null;
+  }
+
+  private static Map<?, ?> loggedMap(Message message, CharSequence text) {
     if (text == null || text.length() == 0 || text.charAt(0) != '{') {
-      return;
+      return null;
     }
     try {
       Object[] parameters = parameterCount(message) == 1 ? message.getParameters() : null;
       if (parameters != null && parameters[0] instanceof Map && !hasTemplate(message, text)) {
         Map<?, ?> entries = new LinkedHashMap<>((Map<?, ?>) parameters[0]);
-        if (entries.toString().contentEquals(text)) {
-          entries.forEach((name, value) -> attributes.put(Texts.of(name), value));
-        }
+        return entries.toString().contentEquals(text) ? entries : null;
       }
     } catch (Throwable unreadable) {
       // The text has the entries.
       Texts.rethrowIfFatal(unreadable);
     }
+    return null;
   }
 
   /** A logged object has no format, or its text as one. Its class is lost in a reused event. */

@@ -17,17 +17,17 @@ import org.slf4j.Marker;
  * <p>The {@code toString} of such a marker is never called: it can show what the encoder hides.
  */
 final class LogstashMarkers {
-  private static final String PACKAGE = "net.logstash.logback.marker.";
+  static final String PACKAGE = "net.logstash.logback.marker.";
   private static final String DEFERRED_ARGUMENT = "net.logstash.logback.argument.DeferredStructuredArgument";
   /** Markers can refer to each other. */
-  private static final int DEPTH_MAX = 16;
+  static final int DEPTH_MAX = 16;
 
   /**
    * The accessors of a marker class: the methods for its field's name and value, the field with its
    * map, the method for what it defers, or nothing for a marker that only groups others. Null for
    * other classes. The values are JDK objects, because others would retain this class loader.
    */
-  private static final ClassValue<Object[]> ACCESSORS =
+  static final ClassValue<Object[]> ACCESSORS =
       new ClassValue<Object[]>() {
         @Override
         protected Object[] computeValue(Class<?> type) {

@@ -1,0 +1,52 @@
+package io.logdrive;
+
+import java.nio.charset.StandardCharsets;
+import java.util.Map;
+import java.util.concurrent.ConcurrentHashMap;
+
+/** For adapters: the core's rules for a client's option {@code redact}. Thread-safe. */
+public final class Redaction {
+  /** What replaces a value. */
+  public static final String TEXT = "[REDACTED]";
+
+  private static final int CACHED_NAMES_MAX = 1024;
+  private static final int CACHED_NAME_CHARS_MAX = 256;
+
+  private final long client;
+  /** Null if the native library is loaded. */
+  private final Fallback fallback;
+
+  private final Map<String, Boolean> answers = new ConcurrentHashMap<>();
+
+  Redaction(long client, Fallback fallback) {
+    this.client = client;
+    this.fallback = fallback;
+  }
+
+  /** Returns whether the field with this dotted name must be masked. */
+  public boolean lists(String name) {
+    Boolean known = answers.get(name);
+    if (known != null) {
+      return known;
+    }
+
+    boolean isListed = fallback != null ? fallback.isRedacted(name) : Native.isRedacted(client, name.getBytes(StandardCharsets.UTF_8));
+    if (answers.size() < CACHED_NAMES_MAX && name.length() <= CACHED_NAME_CHARS_MAX) {
+      answers.put(name, isListed);
+    }
+    return isListed;
+  }
+
+  /** Masks the value of a listed field wherever a text in UTF-8 repeats it. That needs the native library. */
+  public byte[] without(String value, byte[] text) {
+    if (fallback != null) {
+      return text;
+    }
+
+    byte[] masked = Native.withoutValue(text, value.getBytes(StandardCharsets.UTF_8));
+    if (masked == null) {
+      throw new IllegalStateException("the native library could not redact a line");
+    }
+    return masked;
+  }
+}
