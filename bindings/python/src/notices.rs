@@ -117,6 +117,15 @@ impl Notices {
         Ok(())
     }
 
+    /// Warns of a set-up that loses data.
+    #[cold]
+    pub(crate) fn configuration(&self, py: Python<'_>, message: &str) -> PyResult<()> {
+        if !self.is_enabled {
+            return Ok(());
+        }
+        self.warn(py, message, WarningKind::Configuration.name(), 0)
+    }
+
     fn is_first(&self, code: Code) -> bool {
         let bit = 1 << code.number();
         // Relaxed: only the bit itself matters.

@@ -153,6 +153,28 @@ def test_an_exception_that_structlog_suppresses_is_not_sent(processors, exc_info
     assert (record.text, record.attributes) == ("failed", {"logger": "shop"})
 
 
+@pytest.mark.parametrize(
+    ("wrapper", "processors", "keywords", "is_sent"),
+    [
+        (structlog.BoundLogger, [], {}, True),
+        (structlog.BoundLogger, [structlog.processors.format_exc_info], {}, True),
+        (structlog.BoundLogger, [], {"exc_info": False}, False),
+        (structlog.BoundLogger, [structlog.processors.format_exc_info], {"exc_info": False}, False),
+        (structlog.BoundLogger, [structlog.dev.set_exc_info, drop_exception], {}, False),
+        (structlog.stdlib.BoundLogger, [drop_exception], {}, False),
+    ],
+)
+def test_structlog_sends_the_current_exception_unless_it_was_removed(wrapper, processors, keywords, is_sent):
+    client = logdrive.Client("memory://")
+    log = structlog.wrap_logger(LoggerFactory(client)(), [*processors, to_attributes], wrapper)
+    try:
+        raise ValueError("declined")
+    except ValueError:
+        log.exception("failed", **keywords)
+    [record] = client.take_records()
+    assert ("declined" in str(record.attributes)) == is_sent
+
+
 @pytest.mark.parametrize("name", ["message", "msg"])
 def test_a_renamed_structlog_event_is_the_message(name):
     client = logdrive.Client("memory://")

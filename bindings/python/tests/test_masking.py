@@ -71,7 +71,10 @@ def test_a_masked_value_reaches_no_output(way, tmp_path, receiver, server):
     ("format", "extras", "attributes"),
     [
         ("{level} {message}", None, {"user": "ada", "password": "[REDACTED]"}),
-        ("{extra[user]} {message}", None, {"password": "[REDACTED]"}),
+        ("{extra[user]} {message}", None, {"user": "ada", "password": "[REDACTED]"}),
+        ("{extra[user]!r:.<9} {extra[password]:.2} {message}", None, {"user": "ada", "password": "[REDACTED]"}),
+        ("{extra[user]:.1} {message}", None, {"password": "[REDACTED]"}),
+        ("{extra[user][0]} {message}", None, {"password": "[REDACTED]"}),
         ("{extra[user]} {message}", True, {"user": "ada", "password": "[REDACTED]"}),
     ],
 )
@@ -83,6 +86,19 @@ def test_a_handler_omits_the_bound_values_of_loguru_only_if_the_format_may_mask_
     [record] = handler.target.take_records()
     loguru.logger.remove(sink)
     assert record.text.endswith("login with [REDACTED]") and record.attributes == {"logger": __name__, **attributes}
+
+
+@pytest.mark.parametrize("format", [lambda _: "{message}", "{extra[masked]}"])
+def test_a_handler_warns_once_if_it_omits_all_bound_values(format):
+    issued = []
+    client = logdrive.Client("memory://", on_warning=issued.append)
+    loguru.logger.remove()
+    loguru.logger.add(logdrive.Handler(client), format=format)
+    for _ in range(2):
+        loguru.logger.info("paid", masked="paid", card=CARD)
+    loguru.logger.remove()
+    assert [record.attributes for record in client.take_records()] == [{"logger": __name__}] * 2
+    assert ["extras=True" in str(warning) for warning in issued] == [True]
 
 
 def test_a_loguru_format_masks_without_the_native_module(programs):

@@ -54,13 +54,10 @@ class _Console(logging.StreamHandler):  # type: ignore[type-arg]
         if record.levelno >= self.level and self in logging.root.handlers:
             super().handle(record)
 
-    def _line(self, record: logging.LogRecord) -> str:
-        if self.formatter is self._initial_formatter and self._handler.formatter is not None:
-            return self._handler.format(record)
-        return super().format(record)
-
     def format(self, record: logging.LogRecord) -> str:
-        return self._handler._without_secrets(record, self._line(self._handler._shown(record)))
+        if self.formatter is self._initial_formatter and self._handler.formatter is not None:
+            return self._handler._redacted_line(record, self._handler.format)
+        return self._handler._redacted_line(record, super().format)
 
     def close(self) -> None:
         self._handler.close()

@@ -53,7 +53,7 @@ class Logger:
 
     _client: Client
     _topic: str
-    _sends_types = _shows_colour = _shows_location = _shows_thread = _writes_lines = False
+    _sends_types = _shows_colour = _shows_location = _shows_thread = _writes_lines = _writes_only_lines = False
     _recorder = "off"
     _bound: Mapping[str, str] = MappingProxyType({})
 
@@ -128,6 +128,9 @@ class Logger:
 
     def _is_redacted(self, name: str) -> bool:
         return self._redact(name) != name
+
+    def _warn_of_configuration(self, message: str) -> None:
+        _warnings.issue_or_print(DeliveryWarning(f"logdrive: {message}", "configuration"), stacklevel=2)
 
     def _redact(self, text: str, values: object = None) -> str:
         """Coarser than the core: hides everything after the first redacted name."""

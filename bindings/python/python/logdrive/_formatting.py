@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import logging
 import re
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 
 REDACTED = "[REDACTED]"
 # Holds the application's own level, if a record below it may have been passed on only for logdrive.
@@ -14,11 +14,21 @@ STANDARD_FIELDS = {*vars(BLANK_RECORD), "message", "asctime", "taskName"}
 STANDARD_FIELDS.add(OWN_LEVEL_FIELD)
 
 _PLACEHOLDER = r"%%|%\(([^)]*)\)[-#0 +.\d]*[hlL]?[a-zA-Z]"
+_NUMERIC_PLACEHOLDER = r"%%|%\(([^)]*)\)([-#0 +\d]*)[.\d]*[hlL]?[cdiuoxXeEfFgG]"
 
 
 def redact_template(template: str, is_redacted: Callable[[str], bool]) -> str:
     """Replaces the `%(name)s` placeholders of redacted names."""
     return re.sub(_PLACEHOLDER, lambda match: REDACTED if match[1] and is_redacted(match[1]) else match[0], template)
+
+
+def with_text_placeholders(template: str, is_text: Callable[[str], bool]) -> str:
+    """Turns the numeric placeholders of some names, such as `%(name)8.2f`, into `%(name)8s`."""
+
+    def replace(match: re.Match[str]) -> str:
+        return f"%({match[1]}){match[2]}s" if match[1] and is_text(match[1]) else match[0]
+
+    return re.sub(_NUMERIC_PLACEHOLDER, replace, template)
 
 
 def copied(record: logging.LogRecord) -> logging.LogRecord:
@@ -32,21 +42,11 @@ def copied(record: logging.LogRecord) -> logging.LogRecord:
     return duplicate
 
 
-def redact_record(record: logging.LogRecord, is_redacted: Callable[[str], bool]) -> logging.LogRecord:
-    """Hides named arguments and extras from the formatter, in a copy: handlers share records."""
-    record = copied(record)
-    if record.args and isinstance(record.args, Mapping):
-        record.msg = redact_template(str(record.msg), is_redacted)
-    for name, value in vars(record).items():
-        if name not in STANDARD_FIELDS and isinstance(value, str) and is_redacted(str(name)):
-            vars(record)[name] = REDACTED
-    return record
-
-
 def copy_results(formatted: logging.LogRecord, record: logging.LogRecord) -> None:
     """Gives a record what a formatter has set in its copy. The caller and later handlers may read that."""
     if hasattr(formatted, "message"):
-        record.message = formatted.message if formatted.msg is record.msg else record.getMessage()
+        is_same = formatted.msg is record.msg and formatted.args is record.args
+        record.message = formatted.message if is_same else record.getMessage()
     if hasattr(formatted, "asctime"):
         record.asctime = formatted.asctime
 

@@ -17,6 +17,7 @@ from logdrive import (
     _formatting,
     _levels,
     _loguru_format,
+    _masking,
     _native,
     _originals,
     _standard_arguments,
@@ -71,6 +72,7 @@ class Handler(_native.RecordHandler, logging.Handler):
     terminator = "\n"
     # Whether a plain formatter makes only the line of a file or stream, and not the message too.
     _keeps_message = False
+    _has_warned_of_format = False
     # Writes a record to the redirected console of `basicConfig`, as this handler's filters have left it.
     _show_filtered: Callable[[logging.LogRecord], object] | None = None
 
@@ -181,7 +183,7 @@ class Handler(_native.RecordHandler, logging.Handler):
                 with contextlib.suppress(OSError, ValueError, RuntimeError):
                     self._buffered.flush()
             if self._stream is not None:
-                self._print(record, self.format(self._shown(record)) + self.terminator)
+                self._print(record, self._redacted_line(record, self.format) + self.terminator)
             elif not self._send_quickly(record):
                 self._send(record)
         except Exception:
@@ -189,50 +191,76 @@ class Handler(_native.RecordHandler, logging.Handler):
         if self._show_filtered is not None and self.filters:
             self._show_filtered(record)
 
-    def _shown(self, record: logging.LogRecord) -> logging.LogRecord:
-        """Returns the record for the formatter. The core needs the original, to remove its secrets from the message too."""
-        return _formatting.redact_record(record, self.target._is_redacted) if self._redacts else record
+    def _masked(self, record: logging.LogRecord, masking: _masking.Masking) -> logging.LogRecord:
+        """Returns the record for the formatter. The core gets the original, and masks its attributes itself."""
+        shown = masking.record(record)
+        if isinstance(shown.msg, str) and vars(shown).get("extra") is not vars(record).get("extra"):
+            shown.msg = _loguru_format.with_values(shown.msg, vars(shown)["extra"])
+        return shown
 
-    def _without_secrets(self, record: logging.LogRecord, line: str) -> str:
-        """Applies `redact` to a line that does not pass through the core."""
+    def _redacted_line(self, record: logging.LogRecord, format: Callable[[logging.LogRecord], str]) -> str:
+        """Returns the result of a handler's `format` with `redact` applied, so that it need not pass through the core."""
         if not self._redacts:
-            return line
-        extras = (item for item in vars(record).items() if item[0] not in _formatting.STANDARD_FIELDS)
-        secrets = {name: value for name, value in extras if self.target._is_redacted(str(name))}
-        return self.target._redact(line, secrets)
+            return format(record)
+        masking = _masking.Masking(self.target)
+        return masking.scan(_masking.format_record(format, self._masked(record, masking)))
 
     def _print(self, record: logging.LogRecord, line: str) -> None:
         """Writes to a stream that the core cannot reach, as `logging.StreamHandler` does."""
         is_enabled = record.levelno >= self.target._level * 10 and not hasattr(record, _formatting.OWN_LEVEL_FIELD)
         if self._stream is not None and is_enabled:
-            self._stream.write(self._without_secrets(record, line))
+            self._stream.write(line)
             if hasattr(self._stream, "flush"):
                 self._stream.flush()
 
     def _send(self, given: logging.LogRecord) -> None:
         is_custom = _originals.has_custom_format(self)
         record = given if is_custom else _events.unpacked(given)
-        shown = self._shown(record)
+        masking = _masking.Masking(self.target) if self._redacts else None
+        shown = record if masking is None else self._masked(record, masking)
         has_formatter = self.formatter or self._has_standard_line
         is_formatted = has_formatter or is_custom or not _originals.is_plain(_originals.default_formatter())
-        text = self.format(shown) if is_formatted else shown.getMessage()
+        if masking is None:
+            text = self.format(shown) if is_formatted else shown.getMessage()
+        else:
+            text = masking.finish(_masking.format_record(self.format, shown) if is_formatted else shown.getMessage())
         sends_extras = not is_custom if self._extras is None else self._extras
         is_line = is_custom or not _originals.is_plain(self.formatter or _originals.default_formatter())
         line = None
         if is_formatted and self._writes_lines:
             # A line has no attributes, so it shows the whole event of structlog, as that of a `FileHandler` does.
-            whole = text if record is given else self.format(self._shown(given))
+            whole = text if record is given else self._redacted_line(given, self.format)
             line = self._encoded(whole + self.terminator)
         if is_formatted and shown is not given:
             _formatting.copy_results(shown, given)
         if self._keeps_message and is_formatted and not is_custom:
-            text, is_line = shown.message, False
-        if self._extras is None and record is given:
-            record = _loguru_format.without_masked_values(record, self.target._is_redacted)
+            text = shown.message if masking is None else masking.finish(shown.message)
+            is_line = False
+        if self._extras is None and sends_extras and record is given and "extra" in vars(record):
+            record = self._without_hidden_values(record, line is not None)
         if self._thread_name:
             self._write(_with_thread(record, sends_extras), text, True, is_line, line)
         else:
             self._write(record, text, sends_extras, is_line, line)
+
+    def _without_hidden_values(self, record: logging.LogRecord, has_line: bool) -> logging.LogRecord:
+        """Returns a copy without the bound values that loguru's format may mask, or else the record itself."""
+        extra = vars(record)["extra"]
+        if not extra or not isinstance(extra, dict):
+            return record
+        hidden = _loguru_format.hidden_names()
+        omitted = {name for name in extra if (hidden is None or name in hidden) and not self.target._is_redacted(str(name))}
+        if not omitted:
+            return record
+
+        is_lost = not (has_line and self.target._writes_only_lines)
+        if hidden is None and is_lost and not self._has_warned_of_format:
+            self._has_warned_of_format = True
+            self.target._warn_of_configuration(_loguru_format.OMISSION_WARNING)
+
+        record = _formatting.copied(record)
+        vars(record)["extra"] = {name: value for name, value in extra.items() if name not in omitted}
+        return record
 
     def flush(self) -> None:
         """Waits for each destination while it makes progress, but not during a stall or an outage.

@@ -108,7 +108,7 @@ class Translation:
             if isinstance(part, str):
                 self.texts[-1] += part
                 continue
-            if part.source == "extra" and handler.target._is_redacted(part.name):
+            if part.source == "extra" and handler.target._is_partly_redacted(part.name):
                 raise _Untranslatable("its format shows a redacted name")
             part.default = (defaults[part.name],) if part.name in defaults else ()
             self.fields.append(part)

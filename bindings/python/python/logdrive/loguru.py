@@ -9,8 +9,9 @@
 enables DEBUG for one module, loguru formats the DEBUG calls of all modules.
 
 `logdrive.Handler` also works as a sink, but with `enqueue=True` it loses an event's time, thread
-and stack frames. It omits bound values if the format is a function or shows `{extra[...]}`, unless
-it has `extras=True`.
+and stack frames. Unless it has `extras=True`, it omits a bound value that the format shows only in
+part, as `{extra[card]:.4}` does. It omits them all, and warns, if the format is a function or shows
+`{extra[...]}` in place of the message.
 """
 
 from __future__ import annotations
@@ -23,6 +24,7 @@ from logdrive import _exceptions, _levels, _loguru_format
 from logdrive._formatting import OWN_LEVEL_FIELD
 from logdrive._handler import Handler
 from logdrive._interpreter import IS_SUBINTERPRETER
+from logdrive._masking import Masking
 from logdrive._native import Logger
 from logdrive._wanted import OFF
 
@@ -58,6 +60,8 @@ class Sink:
         event, handler = message.record, self._handler
         formatted = str(message)
         text, extra = self._content(formatted, event)
+        if handler._redacts:
+            text, formatted = self._redacted(text, formatted, event["extra"])
         if handler._extras is False:
             extra = {}
         if handler._thread_name:
@@ -83,7 +87,7 @@ class Sink:
             self._has_written = True
             _levels.update()
         if handler._stream is not None:
-            handler._print(logging.makeLogRecord({**extra, **fields}), formatted)
+            handler._print(logging.makeLogRecord(fields), formatted)
             return
         try:
             line = handler._encoded(formatted) if handler._writes_lines else None
@@ -94,6 +98,17 @@ class Sink:
             return
         if problem is not None:
             handler._report(logging.makeLogRecord({**fields, "msg": text}), *problem)
+
+    def _redacted(self, text: str, formatted: str, extra: dict[str, Any]) -> tuple[str, str]:
+        """Returns the message and the line without the bound values that `redact` lists."""
+        masking = Masking(self._handler.target)
+        masked = masking.field("", extra)
+        if masked is extra and self._handler._stream is None:
+            return text, formatted
+
+        line = masking.scan(_loguru_format.with_values(formatted, masked))
+        is_line = text == formatted.removesuffix("\n")
+        return line.removesuffix("\n") if is_line else masking.scan(text), line
 
     def _content(self, formatted: str, event: dict[str, Any]) -> tuple[str, dict[str, Any]]:
         """Returns the message and the attributes."""

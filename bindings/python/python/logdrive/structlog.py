@@ -102,12 +102,30 @@ def to_attributes(
     """Final processor that sends the event as the message, and the logger name and all other keys as attributes."""
     message = _events.pop_message(event)
     attributes = {str(name): value for name, value in event.items()}
+    if method == "exception" and "exception" not in event and not _had_exc_info():
+        attributes.setdefault("exc_info", True)
     if isinstance(logger, NamedLogger) and logger.name != _UNNAMED:
         attributes.setdefault("logger", logger.name)
     if isinstance(logger, NamedLogger) and not attributes:
         # A call without keywords would be a renderer's line.
         attributes["extra"] = {}
     return (message,), attributes
+
+
+def _had_exc_info() -> bool:
+    """Returns whether the current event was given `exc_info`, so that only a processor can have removed it.
+
+    `stdlib.BoundLogger.exception` adds it, but the generic `BoundLogger` leaves that to its logger.
+    """
+    frame: FrameType | None = sys._getframe()
+    while frame is not None and frame.f_globals.get("__name__") != "structlog._base":
+        frame = frame.f_back
+    if frame is None:
+        return False
+
+    variables = frame.f_locals
+    set_exc_info = getattr(sys.modules.get("structlog.dev"), "set_exc_info", None)
+    return "exc_info" in variables.get("event_kw", ()) or set_exc_info in getattr(variables.get("self"), "_processors", ())
 
 
 def _find_origin(name: str) -> dict[str, object]:
