@@ -175,6 +175,12 @@ fn a_writer_has_the_level_of_a_log_call_and_warns_if_it_needs_one() {
     assert_eq!(stderr.matches("does not know the levels").count(), 1, "{stderr}");
 }
 
+#[test]
+fn a_formatter_does_not_see_a_redacted_value() {
+    let lines = delivered("redacted formatter", "redact=pin,auth");
+    assert_eq!(lines, ["INFO: sent [REDACTED] <[REDACTED]> <7>"]);
+}
+
 fn levels(client: &Client, set_up: &str) {
     let registry = tracing_subscriber::registry();
     let layer = Layer::new(client);
@@ -223,7 +229,14 @@ impl log::Log for Formatter {
     }
 
     fn log(&self, record: &log::Record<'_>) {
-        writeln!(self.0.lock().unwrap(), "{}: {}", record.level(), record.args()).unwrap();
+        let mut writer = self.0.lock().unwrap();
+        write!(writer, "{}: {}", record.level(), record.args()).unwrap();
+        for value in
+            ["pin", "order"].iter().filter_map(|key| record.key_values().get((*key).into()))
+        {
+            write!(writer, " <{value}>").unwrap();
+        }
+        writeln!(writer).unwrap();
     }
 
     fn flush(&self) {}
@@ -235,6 +248,12 @@ fn formatter(client: &Client) {
     log::info!("hidden");
     log::error!("failed");
     writeln!(facade::Writer::new(client), "without a level").unwrap();
+}
+
+fn redacted_formatter(client: &Client) {
+    let formatter = Formatter(facade::Writer::new(client).into());
+    facade::log::install_formatter(formatter, log::LevelFilter::Info).unwrap();
+    log::info!(pin = 12, auth = "open sesame", order = 7; "sent {}", "open sesame");
 }
 
 fn directives(client: &Client) {
@@ -370,6 +389,7 @@ fn child_process() {
         "control" => control(&client, false),
         "reloaded control" => control(&client, true),
         "formatter" => formatter(&client),
+        "redacted formatter" => redacted_formatter(&client),
         "hint" => hint(&client),
         "targets" => targets(&client),
         "guard" | "closed" => {

@@ -286,6 +286,35 @@ fn quill_masks_the_message_and_its_named_arguments_for_every_output() {
     assert_masked_in_every_output(&compile("quill_masking", &newest(&[]), dir.path()));
 }
 
+/// Runs a program with `redact=pin,auth`. Returns its file, followed by its standard output.
+fn redacted_lines(name: &str, flags: &[&str]) -> String {
+    let dir = tempfile::tempdir().unwrap();
+    let at = dir.path().display();
+    let url =
+        format!("file://{at}/app.log?ring.dir={at}/ring&spool.dir={at}/spool&redact=pin,auth");
+    let output = support::run(Command::new(compile(name, &newest(flags), dir.path())).arg(url));
+    assert!(output.status.success(), "{output:?}");
+    fs::read_to_string(dir.path().join("app.log")).unwrap()
+        + str::from_utf8(&output.stdout).unwrap()
+}
+
+#[test]
+fn only_our_spdlog_sink_gets_a_redacted_mdc() {
+    let flags = ["-DSPDLOG_COMPILED_LIB", "-DSPDLOG_FMT_EXTERNAL", "-lspdlog", "-lfmt"];
+    assert_eq!(
+        redacted_lines("spdlog_redact", &flags),
+        "paid auth:[REDACTED] order:47 pin:[REDACTED]\npaid auth:open, sesame order:47 pin:7\n"
+    );
+}
+
+#[test]
+fn quills_named_arguments_are_redacted_in_any_pattern() {
+    let message = "{a} 47 with [REDACTED] and [REDACTED]";
+    let named = "order: 47, auth: [REDACTED], pin: [REDACTED]";
+    let expected = format!("{message} | {named}\n{message:.18}\n{named}\n");
+    assert_eq!(redacted_lines("quill_redact", &[]), expected);
+}
+
 #[test]
 fn a_file_gets_the_lines_of_spdlogs_patterns_and_levels_apply_by_logger() {
     let dir = tempfile::tempdir().unwrap();

@@ -6,6 +6,8 @@ use std::{fmt, io};
 
 use crate::client::Client;
 use crate::client::facade::adapter::{Adapter, Admission};
+#[cfg(feature = "log")]
+use crate::client::facade::log_formatter;
 use crate::client::facade::upstream::Upstream;
 use crate::primitives::error::Error;
 use crate::record::Severity;
@@ -48,6 +50,9 @@ thread_local! {
 pub struct Writer {
     pub(super) adapter: Adapter,
     pub(super) line: Line,
+    /// Keeps the client's `redact` option known to `install_formatter`.
+    #[cfg(feature = "log")]
+    _redacted: Option<std::sync::Arc<crate::record::redact::Names>>,
 }
 
 impl Writer {
@@ -57,7 +62,12 @@ impl Writer {
         let upstream = Upstream::new("facade::Writer", advice);
         let adapter = Adapter::behind(client, upstream);
         adapter.api().formatter().announce();
-        Self { adapter, line: Line::new(None) }
+        Self {
+            #[cfg(feature = "log")]
+            _redacted: adapter.api().options().redacted.as_ref().map(log_formatter::announce),
+            adapter,
+            line: Line::new(None),
+        }
     }
 
     /// Writes to the stream (Kafka topic) `name` instead of the one in the client's URL.

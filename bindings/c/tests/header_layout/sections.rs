@@ -113,6 +113,7 @@ pub const SECTIONS: &[(&str, &[&str])] = &[
     ("Sinks for logging frameworks", &[
         "logdrive_open_shared", "logdrive_log_at", "logdrive_writes_lines",
         "logdrive_shows_colour", "logdrive_expect_lines",
+        "logdrive_redacts", "logdrive_is_redacted",
         "logdrive_flush_local", "logdrive_flush_before_abort", "logdrive_ignore_leak", "logdrive_defer_exit_flush",
         "LOGDRIVE_WANTED_NONE", "logdrive_wanted*", "logdrive_follow_callback",
         "logdrive_add_framework", "logdrive_remove_framework",
