@@ -29,8 +29,8 @@ pub(crate) struct TailFlags {
     /// *, **, ?, [a-z] and {a,b}. May be repeated
     #[arg(long, value_name = "GLOB", help_heading = HEADING)]
     tail: Vec<String>,
-    /// Never read files that match GLOB, even through a symbolic link; without a slash it matches
-    /// the file name. May be repeated
+    /// Never read files that match GLOB, even through a link from another directory; without a
+    /// slash it matches the file name. May be repeated
     #[arg(long, value_name = "GLOB", requires = "tail", help_heading = HEADING)]
     exclude: Vec<String>,
     /// Also look for rotated files in this directory, or at this glob. May be repeated

@@ -255,7 +255,7 @@ impl Scan<'_> {
         errors: &mut Vec<(PathBuf, io::Error)>,
     ) -> Match {
         if rule.excludes(&path) {
-            // Such a glob may have been meant only for the dated files beside a link.
+            // Such a glob may not have been meant for the files of another directory.
             if rule.excludes_name_of_target(&path) {
                 self.warn(&path, "skipped: it links to a file with an excluded name");
             }
@@ -264,6 +264,13 @@ impl Scan<'_> {
         if names::is_compressed(&names::of(&path)) {
             return Match::Compressed;
         }
+        if rule.excludes_only_target(&path) {
+            self.warn(
+                &path,
+                "links to an excluded file beside it; to skip it, exclude the link too",
+            );
+        }
+
         let path = self.table.known_path(&path).unwrap_or_else(|| path.into());
         let target = Target { path: path.clone(), rule: rule.clone() };
         let (mut real, mut metadata) = (path.clone(), fs::symlink_metadata(&path));

@@ -26,20 +26,40 @@ pub(crate) struct Rule {
 
 impl Rule {
     /// Returns whether an `exclude` glob matches `path`, or a path to which it leads by symlinks.
+    ///
+    /// A link to a file in its own directory counts only by its own name. That is how glog and
+    /// rotatelogs mark the current file, and users exclude the dated files to follow only the link.
     pub(crate) fn excludes(&self, path: &Path) -> bool {
         if self.exclude.is_empty() {
             return false;
         }
+        if self.excludes_path(path) {
+            return true;
+        }
 
-        let is_excluded = |path: &Path| self.excludes_name(path) || self.excludes_directory(path);
-        is_excluded(path) || symlinks::follow(path, path).iter().any(|path| is_excluded(path))
+        let directory = path.parent().and_then(|parent| parent.canonicalize().ok());
+        let is_neighbour = |other: &Path| {
+            other.parent() == directory.as_deref() && other.file_name() != path.file_name()
+        };
+        symlinks::follow(path, path).iter().any(|it| !is_neighbour(it) && self.excludes_path(it))
+    }
+
+    /// Returns whether `path` leads to an excluded file, although no glob matches it.
+    pub(crate) fn excludes_only_target(&self, path: &Path) -> bool {
+        !self.exclude.is_empty()
+            && path.is_symlink()
+            && !self.excludes_path(path)
+            && symlinks::follow(path, path).iter().any(|it| self.excludes_path(it))
     }
 
     /// Returns whether `path` is excluded by the file name of its target, and not by its own path.
     pub(crate) fn excludes_name_of_target(&self, path: &Path) -> bool {
-        !self.excludes_name(path)
-            && !self.excludes_directory(path)
-            && symlinks::follow(path, path).iter().any(|path| self.excludes_name(path))
+        !self.excludes_path(path)
+            && symlinks::follow(path, path).iter().any(|it| self.excludes_name(it))
+    }
+
+    fn excludes_path(&self, path: &Path) -> bool {
+        self.excludes_name(path) || self.excludes_directory(path)
     }
 
     fn excludes_name(&self, path: &Path) -> bool {

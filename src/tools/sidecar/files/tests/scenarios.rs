@@ -451,6 +451,17 @@ fn an_exclusion_applies_to_every_path_behind_a_symlink() {
 }
 
 #[test]
+fn a_link_to_the_current_one_of_excluded_dated_files_is_followed() {
+    let mut rig = Rig::new("*.log", "exclude = 'app-2*.log'");
+    rig.append("app-2026.log", "old\n");
+    rig.append("app-2027.log", "current\n");
+    symlink("app-2027.log", rig.path("current.log")).unwrap();
+
+    assert_ships(&mut rig, "current\n");
+    assert_warns(&rig, "exclude the link too");
+}
+
+#[test]
 fn a_new_exclusion_stops_a_file_in_a_linked_directory() {
     let mut rig = Rig::new("link/*.log", "");
     rig.append("real/app.log", "before\n");
