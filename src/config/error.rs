@@ -73,7 +73,7 @@ pub enum ConfigError {
     NoTopic,
     /// The configuration file cannot be read.
     #[error("cannot read the configuration file: {0}")]
-    Unreadable(io::Error),
+    Unreadable(#[source] io::Error),
     /// The configuration file is not valid TOML or has an unsupported value type.
     #[error("malformed configuration file: {0}")]
     File(String),
@@ -83,8 +83,7 @@ pub enum ConfigError {
         /// The file's path, `URL`, or the variable's name.
         place: String,
         /// The underlying error.
-        // The raw name keeps thiserror from returning it as the source, which would repeat it.
-        r#source: Box<ConfigError>,
+        source: Box<ConfigError>,
     },
 }
 

@@ -97,8 +97,7 @@ impl fmt::Display for Code {
 
 /// An error: a [`Code`] and a detailed message.
 ///
-/// The message includes all causes, so the error has no `source`, which a report would print again.
-/// Use [`Error::downcast_ref`] to inspect a cause.
+/// The message includes all causes. To inspect one, use [`Error::downcast_ref`] or follow `source`.
 ///
 /// ```
 /// let error = logdrive::Client::open("stdout://?levl=info").unwrap_err();
@@ -171,7 +170,11 @@ impl fmt::Display for Error {
 
 impl std::error::Error for Code {}
 
-impl std::error::Error for Error {}
+impl std::error::Error for Error {
+    fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
+        Some(self.cause.as_deref()?)
+    }
+}
 
 #[cfg(test)]
 mod tests {

@@ -1,13 +1,15 @@
 //! The behaviour that docs/sdk.md promises for every language, in Rust.
 
 use std::error::Error as _;
+use std::io;
 use std::process::Command;
 use std::sync::{Arc, LazyLock, mpsc};
 use std::task::{Context, Poll, Wake, Waker};
 use std::time::Duration;
 
 use logdrive::config::ConfigError;
-use logdrive::{Client, Code, Severity, Warning, WarningKind};
+use logdrive::receiver::{ReceiverError, StoreError};
+use logdrive::{Client, Code, Config, Severity, Warning, WarningKind};
 
 use crate::support::scripted::ScriptedReceiver;
 use crate::support::test_env::{self, TestEnv};
@@ -241,12 +243,41 @@ fn adapters_truncate_by_default() {
 }
 
 #[test]
-fn an_error_exposes_its_cause_without_repeating_it() {
+fn errors_expose_their_source() {
+    let error = Client::open("memory://?linger=soon").unwrap_err();
+    assert!(error.source().unwrap().is::<ConfigError>());
+}
+
+#[test]
+fn the_causes_of_a_missing_configuration_file_include_the_io_error() {
+    let env = TestEnv::new();
+    let error = Config::default().load_file(env.file("absent.toml")).unwrap_err();
+
+    let error = logdrive::Error::from(error);
+    assert_eq!(error.downcast_ref::<io::Error>().unwrap().kind(), io::ErrorKind::NotFound);
+    assert_eq!(error.to_string().matches("os error").count(), 1, "{error}");
+}
+
+#[test]
+fn errors_of_the_receiver_expose_their_source() {
+    let cause = || io::Error::from(io::ErrorKind::PermissionDenied);
+    let errors = [
+        ReceiverError::Io(cause()),
+        ReceiverError::Listen { address: reserved_address(), error: cause() },
+        ReceiverError::Store(StoreError::Io { path: "logs".into(), error: cause() }),
+    ];
+
+    for error in errors {
+        assert!(error.source().is_some_and(|source| source.is::<io::Error>()), "{error:?}");
+    }
+}
+
+#[test]
+fn an_error_names_its_cause_and_finds_it_by_type() {
     let error = Client::open("memory://?linger=soon").unwrap_err();
     assert!(error.to_string().contains("`soon` is invalid"), "{error}");
-    assert!(error.source().is_none());
-    assert!(error.downcast_ref::<ConfigError>().unwrap().source().is_none());
-    assert!(error.downcast_ref::<std::io::Error>().is_none());
+    assert!(error.downcast_ref::<ConfigError>().is_some());
+    assert!(error.downcast_ref::<io::Error>().is_none());
 }
 
 #[test]

@@ -47,6 +47,7 @@ pub enum GuardError {
         /// The file.
         path: PathBuf,
         /// The parse error.
+        #[source]
         error: UsersError,
     },
     /// The password file is accessible to users other than its owner.

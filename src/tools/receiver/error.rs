@@ -34,30 +34,18 @@ pub enum ReceiverError {
         /// The address.
         address: SocketAddr,
         /// The operating system error.
+        #[source]
         error: io::Error,
     },
     /// The relay's spool or sender cannot be started.
     #[error("cannot forward: {0}")]
-    Forward(StartError),
+    Forward(#[from] StartError),
     /// Spawning a thread or polling sockets failed.
     #[error("the receiver cannot run: {0}")]
-    Io(io::Error),
+    Io(#[from] io::Error),
     /// The receiver panicked and could not restart. Acknowledged records are not lost.
     #[error("the receiver's thread panicked; please report it")]
     Panicked,
-}
-
-// `#[from]` would also make the cause the source, which repeats the message.
-impl From<StartError> for ReceiverError {
-    fn from(error: StartError) -> Self {
-        Self::Forward(error)
-    }
-}
-
-impl From<io::Error> for ReceiverError {
-    fn from(error: io::Error) -> Self {
-        Self::Io(error)
-    }
 }
 
 /// Why a receiver's directory cannot be used.
@@ -82,6 +70,7 @@ pub enum StoreError {
         /// The file or directory.
         path: PathBuf,
         /// The operating system error.
+        #[source]
         error: io::Error,
     },
 }
