@@ -6,7 +6,7 @@
 
 TEST := build-test unit smoke
 BUILD := build wheel jar
-LINT := fmt clippy scripts shared-build host-features
+LINT := fmt clippy features scripts shared-build host-features
 GATE := doctest process privileged models faults exactly-once c python java compat
 # What only the full run has.
 FULL := docs book install-test image interop network loom fuzz-smoke posix c-package tracing-counts wire faults-absent darwin msrv rust-hosts aarch64 twin programs timing

@@ -826,7 +826,7 @@ impl Client {
     }
 
     /// Warns the application of a setting that is ignored.
-    #[cfg(feature = "tracing")]
+    #[cfg(any(feature = "log", feature = "tracing", feature = "slog"))]
     fn warn_of_configuration(&self, message: String) {
         if let Some(telemetry) = self.telemetry() {
             telemetry.warnings.add(crate::WarningKind::Configuration, message);
