@@ -93,7 +93,8 @@ const FIRST_STREAM: StreamId = StreamId(0);
 /// | Opening a client | Up to 1 s, for a crashed run's last lines | No |
 ///
 /// Setting `close.deadline` replaces the limits of 5 s and 2 s. It then also limits how long a
-/// close or exit waits for a local output.
+/// close or exit waits for a local output. After a drop has waited in vain, further drops and the
+/// exit wait for that destination only while it makes progress.
 ///
 /// A local output *makes progress* until it has written nothing for 5 s, and a server until it has
 /// acknowledged nothing for 0.5 s. For a destination that reports errors, both times are 0.1 s.
@@ -882,11 +883,10 @@ impl Drop for ClientInner {
         let fork_chain = self.core.fork_chain();
         // One owner is the logger in the last `Client`, which is dropped after this.
         let has_loggers = self.closer.get().is_some_and(|closer| closer.strong_count() > 1);
-        // Undelivered records stay in the spool, and a warning says so.
         if !has_loggers || fork_chain.is_closed() {
-            let _stored = fork_chain.stop(None);
-        } else if let Some(flusher) = fork_chain.running().and_then(ProcessState::flusher) {
-            let _stored = flusher.request().wait(Occasion::Framework, &mut || true);
+            fork_chain.stop_at_drop();
+        } else {
+            fork_chain.flush_at_drop();
         }
     }
 }

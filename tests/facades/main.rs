@@ -9,6 +9,7 @@ mod conservation;
 mod contents;
 mod dependencies;
 mod differential;
+mod dropping;
 mod example;
 mod global;
 mod macros;

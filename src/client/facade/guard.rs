@@ -6,10 +6,10 @@ use crate::client::Client;
 use crate::primitives::error::Error;
 use crate::stats::Snapshot;
 
-/// Flushes the client when dropped, for as long as delivery makes progress.
+/// Flushes the client when dropped, and [waits](Client#waiting) as long as a close does.
 ///
 /// The client stays open for the global logger. Later records, such as those of tasks that a
-/// runtime cancels at shutdown, are delivered by the flush at exit, so you need not keep the guard.
+/// runtime cancels at shutdown, are delivered by the flush at exit, which has a shorter limit.
 ///
 /// ```
 /// let client = logdrive::Client::open("stdout://?name=shop")?;
@@ -21,16 +21,19 @@ use crate::stats::Snapshot;
 #[derive(Debug)]
 pub struct Guard {
     client: Client,
+    waits_during_outage: bool,
 }
 
 impl Guard {
     /// Creates a guard that flushes `client` when dropped.
     pub fn new(client: &Client) -> Self {
-        Self { client: client.clone() }
+        Self { client: client.clone(), waits_during_outage: true }
     }
 
-    /// Has no effect, because a dropped guard always leaves the client open.
-    pub fn keep_open(self) -> Self {
+    /// For a program that continues after the drop: the guard then waits only while delivery makes
+    /// progress. The client stays open in either case.
+    pub fn keep_open(mut self) -> Self {
+        self.waits_during_outage = false;
         self
     }
 
@@ -52,7 +55,11 @@ impl Guard {
 
 impl Drop for Guard {
     fn drop(&mut self) {
-        // Undelivered records stay stored, and the client warns of them when it ends.
-        let _stored = self.client.flush_unless_stalled(|| true);
+        if self.waits_during_outage {
+            self.client.fork_chain().flush_at_drop();
+        } else {
+            // Undelivered records stay stored, and the client warns of them when it ends.
+            let _stored = self.client.flush_unless_stalled(|| true);
+        }
     }
 }

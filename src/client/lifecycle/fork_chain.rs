@@ -545,6 +545,28 @@ impl ForkChain {
         is_drained
     }
 
+    /// Waits for delivery as long as a close does, but leaves the client open.
+    pub(crate) fn flush_at_drop(&self) {
+        if let Some(flusher) = self.running().and_then(ProcessState::flusher) {
+            // Undelivered records stay stored, and the client warns of them when it ends.
+            let _stored = flusher.flush_at_drop();
+        }
+    }
+
+    /// Closes the client without repeating a wait of [`ForkChain::flush_at_drop`] that has failed.
+    pub(crate) fn stop_at_drop(&self) {
+        let mut deadline = None;
+        if let Some(flusher) = self.running().and_then(ProcessState::flusher)
+            && flusher.is_stalled_since_drop()
+            && !flusher.flush_at_drop()
+        {
+            deadline = Some(Duration::ZERO);
+        }
+
+        // Undelivered records stay in the spool, and a warning says so.
+        let _stored = self.stop(deadline);
+    }
+
     fn end_control(&self) {
         let Some(client) = &self.client else { return };
         control_watch::stop(Some(client));

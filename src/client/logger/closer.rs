@@ -11,8 +11,7 @@ impl Drop for Closer {
     fn drop(&mut self) {
         let fork_chain = self.0.fork_chain();
         if !fork_chain.is_closed() {
-            // Undelivered records stay in the spool, and a warning says so.
-            let _stored = fork_chain.stop(None);
+            fork_chain.stop_at_drop();
         }
     }
 }
