@@ -9,7 +9,7 @@ BUILD := build wheel jar
 LINT := fmt clippy features scripts shared-build host-features
 GATE := doctest process privileged models faults exactly-once c python java compat
 # What only the full run has.
-FULL := docs book install-test image interop network loom fuzz-smoke posix c-package tracing-counts wire faults-absent darwin msrv rust-hosts aarch64 twin programs timing
+FULL := docs book install-test image interop network loom fuzz-smoke posix c-package tracing-counts wire faults-absent darwin msrv rust-hosts aarch64 released-tests twin programs timing
 CHECKS := $(TEST) $(BUILD) $(LINT) $(GATE) $(FULL)
 TASKS := setup soak miri audit release bench bench-bindings
 
@@ -67,7 +67,7 @@ bench-bindings: ## the overhead of each binding, with its limits
 
 python: wheel
 java: jar
-compat twin programs timing: wheel jar
+compat released-tests twin programs timing: wheel jar
 
 $(CHECKS) $(TASKS):
 	@.ci/$@
