@@ -1,5 +1,6 @@
 //! How long a dropped guard or client waits for a server that takes no records.
 
+use std::process::Command;
 use std::time::Duration;
 
 use logdrive::clock::Clock;
@@ -11,6 +12,7 @@ use crate::support::test_env::TestEnv;
 use crate::support::{reserved_address, timing, wait};
 
 const DEADLINE: Duration = Duration::from_secs(3);
+const URL: &str = "FACADES_DROPPING_URL";
 
 fn time_to_drop<T>(handle: T) -> Duration {
     let clock = Clock::start();
@@ -63,4 +65,29 @@ fn a_guard_without_records_or_with_keep_open_does_not_wait_for_an_outage() {
     client.log(Severity::Info, "before").unwrap();
     assert!(time_to_drop(Guard::new(&client).keep_open()) < wait::TIMEOUT);
     client.close(Duration::ZERO).unwrap_err();
+}
+
+#[test]
+fn timed_the_exit_does_not_repeat_the_wait_of_a_guard() {
+    let env = TestEnv::new();
+    let options = format!("close.deadline={}s", DEADLINE.as_secs());
+    let mut child = Command::new(std::env::current_exe().unwrap());
+    child.args(["dropping::child_process", "--exact", "--nocapture"]);
+    child.env(URL, env.url(&[reserved_address()], &options));
+
+    let clock = Clock::start();
+    let start = clock.moment();
+    let output = child.output().unwrap();
+    let waited = clock.moment().since(start);
+
+    assert!(String::from_utf8_lossy(&output.stderr).contains("left 1 record"), "{output:?}");
+    timing::assert_limit(waited < 2 * DEADLINE, &format!("{waited:?}"));
+}
+
+#[test]
+fn child_process() {
+    let Ok(url) = std::env::var(URL) else { return };
+    let client = Client::open(&url).unwrap();
+    let _guard = logdrive::facade::log::install(&client, log::LevelFilter::Info).unwrap();
+    log::info!("before");
 }
