@@ -12,6 +12,7 @@ use crate::{arguments, handles};
 /// A snapshot of a client's main metrics. At any moment, even under load, accepted + adopted_stored
 /// = delivered + unconfirmed + dropped + damaged + stored. logdrive_get_stats_json also has the
 /// adopted_* metrics of recovered records, and the instance ID for `logdrive verify --expect`.
+/// To learn whether anything was lost, call logdrive_get_lost_total.
 #[repr(C)]
 #[derive(Clone, Copy, Default)]
 pub struct Stats {
@@ -49,9 +50,6 @@ pub struct Stats {
     pub panics: u64,
     /// Events that were discarded because the callback was too slow or the client was closed.
     pub events_lost: u64,
-    /// All accepted records that were lost: dropped, damaged, lost at close, or left by an earlier
-    /// run and then lost. A truncated ring file counts as one.
-    pub lost_total: u64,
 }
 
 impl Stats {
@@ -76,7 +74,6 @@ impl Stats {
             receivers_connected: connected as u64,
             panics: snapshot.panics + guard::caught(),
             events_lost: snapshot.events_lost,
-            lost_total: snapshot.lost_total(),
         }
     }
 }
@@ -117,6 +114,24 @@ pub unsafe extern "C" fn logdrive_get_stats(client: *mut ClientHandle, stats: *m
 const OLDEST_STATS_BYTES: usize = 120;
 const _: () = assert!(size_of::<Stats>() >= OLDEST_STATS_BYTES);
 
+/// Reads the metric `lost_total`: the accepted records that were lost for any reason, including
+/// those that earlier runs have left. A truncated ring file counts as one. Like logdrive_get_stats,
+/// it covers the destination in the URL, takes a lock and allocates.
+///
+/// # Safety
+/// `total` is writable.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn logdrive_get_lost_total(
+    client: *mut ClientHandle,
+    total: *mut u64,
+) -> i32 {
+    guard::blocking(|| {
+        let snapshot = handles::client(client)?.stats();
+        // SAFETY: promised by the caller.
+        unsafe { arguments::store(total, snapshot.lost_total()) }
+    })
+}
+
 /// Writes all metrics as a NUL-terminated JSON object.
 ///
 /// `*needed` (optional) receives the required size, including the NUL. If `buffer` is NULL or too
@@ -148,20 +163,4 @@ pub unsafe extern "C" fn logdrive_get_stats_json(
         target.put(&json);
         Ok(())
     })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_total_includes_the_losses_that_no_other_member_has() {
-        let mut snapshot = Snapshot { lost_at_close: 1, ..Snapshot::default() };
-        snapshot.sender.adopted_dropped = 2;
-        snapshot.sender.damaged = 4;
-
-        let stats = Stats::new(&snapshot);
-
-        assert_eq!([stats.lost_total, stats.damaged, stats.dropped], [7, 4, 0]);
-    }
 }

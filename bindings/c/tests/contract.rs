@@ -51,6 +51,18 @@ fn cpp_follows_the_sdk_contract_without_exceptions() {
 }
 
 #[test]
+fn the_total_of_losses_includes_the_backlog_of_an_earlier_run() {
+    let receiver = Receiver::start();
+    let (down, _sockets) = closed_port(&receiver);
+    let delete = format!("find {} -name '*.seg' -delete", receiver.path().display());
+
+    let mut program = Command::new(support::compile("cpp/lost_total.cpp", &[], receiver.path()));
+    let output = support::run(program.args([down, delete]));
+
+    assert!(output.status.success(), "{output:?}");
+}
+
+#[test]
 fn each_destination_has_its_own_statistics_and_problems() {
     let receiver = Receiver::start();
     let (down, _sockets) = closed_port(&receiver);

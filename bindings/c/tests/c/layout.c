@@ -29,7 +29,7 @@ AT(logdrive_value, text_length, 4);
 AT(logdrive_value, text, 8);
 AT(logdrive_value, number, 16);
 
-SIZE(logdrive_stats, 136);
+SIZE(logdrive_stats, 128);
 AT(logdrive_stats, struct_size, 0);
 AT(logdrive_stats, arena_used_percent, 4);
 AT(logdrive_stats, arena_bytes, 8);
@@ -47,7 +47,6 @@ AT(logdrive_stats, retries, 96);
 AT(logdrive_stats, receivers_connected, 104);
 AT(logdrive_stats, panics, 112);
 AT(logdrive_stats, events_lost, 120);
-AT(logdrive_stats, lost_total, 128);
 
 /* Has no struct_size, like logdrive_value. */
 SIZE(logdrive_problem, 16);

@@ -101,7 +101,8 @@ pub const SECTIONS: &[(&str, &[&str])] = &[
         "logdrive_logger_*", "LOGDRIVE_CHILD_LOGGERS_MAX", "logdrive_scope_*",
     ]),
     ("Statistics and health", &[
-        "logdrive_stats", "logdrive_get_stats*", "logdrive_problem", "logdrive_destination*",
+        "logdrive_stats", "logdrive_get_stats*", "logdrive_get_lost_total", "logdrive_problem",
+        "logdrive_destination*",
         "logdrive_get_health",
     ]),
     ("Warnings and events", &[
