@@ -6,8 +6,8 @@ import java.util.LinkedHashMap;
 import java.util.Map;
 
 /**
- * A snapshot of a client's metrics. Empty for a closed client. Without the native library, it has
- * only the refused records.
+ * A snapshot of a client's metrics. For a closed client, it has only {@link #lostTotal}. Without
+ * the native library, it has only the refused records.
  *
  * <p>In every snapshot, even under load, {@code accepted + adopted_stored = delivered +
  * unconfirmed + dropped + damaged + stored}. The {@code adopted_*} metrics count records recovered
@@ -17,6 +17,7 @@ public final class Stats {
   private final String instance;
   private final Map<String, Long> values;
   private final Map<String, String> texts;
+  private final long lostTotal;
 
   /**
    * The instance as the first line, then on each a name with a number behind a space, or a text
@@ -39,6 +40,15 @@ public final class Stats {
     instance = lines[0];
     values = Collections.unmodifiableMap(numbers);
     texts = Collections.unmodifiableMap(sentences);
+    lostTotal = value("lost_total");
+  }
+
+  /** The snapshot of a closed client, which must not pass for one without losses. */
+  Stats(long lostTotal) {
+    instance = "";
+    values = Collections.emptyMap();
+    texts = Collections.emptyMap();
+    this.lostTotal = lostTotal;
   }
 
   /** Returns the client's ID for {@code logdrive verify --expect}: 32 hexadecimal digits. */
@@ -66,7 +76,7 @@ public final class Stats {
    * earlier runs have left. A truncated ring file counts as one. Refused calls are not included.
    */
   public long lostTotal() {
-    return value("lost_total");
+    return lostTotal;
   }
 
   /** Returns the part of {@link #lostTotal} that is counted in {@code dropped.<reason>}. */

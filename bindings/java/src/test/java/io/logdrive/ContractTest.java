@@ -134,6 +134,8 @@ class ContractTest {
         Program.await("it is counted", () -> registry.get("logdrive.records.dropped").functionCounter().count() == 1);
         assertEquals(1, client.stats().lostTotal());
         assertEquals(0, client.stats().dropped());
+        client.close(TIMEOUT);
+        assertEquals(1, client.stats().lostTotal());
       }
     }
   }
