@@ -1,5 +1,6 @@
 """No formatter can show a field that `redact` lists."""
 
+import collections
 import copy
 import io
 import json
@@ -93,3 +94,22 @@ def test_a_loguru_format_shows_no_listed_value(output, sink, options):
     loguru.logger.remove()
     assert " # # [RED order 7 with #" in read() and "open" not in read()
     assert " 007 7 open order 7 with open, sesame" in other.getvalue()
+
+
+@pytest.mark.parametrize("sink", [Sink, logdrive.Handler])
+def test_a_loguru_message_shows_no_part_of_a_listed_argument(output, sink):
+    target, read = output
+    loguru.logger.remove()
+    loguru.logger.add(sink(target, redact=NAMES), format="{message}")
+    loguru.logger.info("{user[email]} {auth:.6} {pin:,} {}", "paid", user={"email": "a@b.test"}, auth="sesame, open", pin=12345)
+    loguru.logger.info("{card.number}", card=types.SimpleNamespace(number=411111))
+    loguru.logger.remove()
+    assert read() == "# # # paid\n#\n"
+
+
+def test_a_formatter_gets_a_masked_named_tuple(output):
+    target, read = output
+    log = logger_with(target, logging.Formatter("{card[0]} {card.kind}", style="{"))
+    log.info("paid", extra={"card": collections.namedtuple("Card", "number kind")(7, "debit")})
+    log.handlers[0].close()
+    assert read() == "# debit\n"

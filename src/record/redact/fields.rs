@@ -2,7 +2,8 @@
 //! Rust objects.
 //!
 //! The scanner is lenient, because such text may be truncated or embedded in prose. It changes only
-//! the values, so valid JSON stays valid. `name: value` counts only inside `{}` or `[]`.
+//! the values, so valid JSON stays valid. `name: value` counts only inside `{}` or `[]`, or if the
+//! value begins with an authentication scheme.
 
 use std::borrow::Cow;
 use std::ops::Range;
@@ -92,7 +93,9 @@ fn scan(names: &Names, parent: &[u8], text: &[u8], depth: usize) -> Vec<Edit> {
             }
             _ => value_start(text, quote.end, is_quoted || matches!(bracket, b'{' | b'[')),
         };
-        let Some(value) = value else { continue };
+        let Some(value) = value.filter(|at| !is_empty_column(before, &text[*at..])) else {
+            continue;
+        };
         path.truncate(base);
         path.push(b'.');
         unescape(&text[token], |byte, _| path.push(byte));
@@ -189,7 +192,9 @@ fn value_start(text: &[u8], at: usize, accepts_colon: bool) -> Option<usize> {
     let at = after_colors(text, at);
     let separator = after_space(at);
     match text[separator..] {
-        [b':', ..] if accepts_colon => Some(after_space(separator + 1)),
+        [b':', ref rest @ ..] if accepts_colon || starts_with_scheme(rest) => {
+            Some(after_space(separator + 1))
+        }
         [b'=', b'>', ..] if accepts_colon => Some(after_space(separator + 2)),
         [b'=', ..] if separator > at => Some(after_space(separator + 1)),
         [b'=', ..] => Some(after_colors(text, separator + 1)),
@@ -264,6 +269,21 @@ fn value_at(text: &[u8], start: usize, quote: Range<usize>, is_nested: bool) -> 
     }
     let end = start + text[start..end.min(text.len())].trim_ascii_end().len();
     (Edit { value: start..end, quote }, end)
+}
+
+/// Returns whether the first of several words in `text` is one of the [`SCHEMES`].
+fn starts_with_scheme(text: &[u8]) -> bool {
+    let text = &text[skip(text, 0, |byte| byte == b' ')..];
+    SCHEMES.iter().any(|scheme| {
+        text.get(scheme.len()) == Some(&b' ') && text[..scheme.len()].eq_ignore_ascii_case(scheme)
+    })
+}
+
+/// Returns whether a field is empty between two separators, as in `12:00|user=|started`. A pattern
+/// prints that for an absent field.
+fn is_empty_column(before_name: &[u8], value: &[u8]) -> bool {
+    matches!(value.first(), Some(b'|' | b',' | b';'))
+        && before_name.trim_ascii_end().last() == value.first()
 }
 
 /// Returns whether the last word of an unquoted `value` is one of the [`SCHEMES`].

@@ -65,6 +65,8 @@ fn a_value_includes_the_word_after_an_authentication_scheme() {
         (r#"{"m":"password=Bearer abc next"}"#, r#"{"m":"password=# next"}"#),
         ("password=Bearer \nnext", "password=# \nnext"),
         ("password=Bearer ", "password=# "),
+        ("Password: Bearer abc\r\nHost: a", "Password: #\r\nHost: a"),
+        ("password: basically wrong", "password: basically wrong"),
         ("password=pallbearer next", "password=# next"),
     ] {
         assert_eq!(redact(text), expected.replace('#', REDACTED));
@@ -81,6 +83,14 @@ fn an_adapters_replacement_does_not_hide_the_rest_of_the_line() {
     assert_eq!(redact("password=[RED paid"), "password=[REDACTED] paid");
     assert_eq!(redact("[password=[RED] paid"), "[password=[REDACTED]] paid");
     assert_eq!(redact("password=[REAL, a] paid"), "password=[REDACTED] paid");
+}
+
+#[test]
+fn an_absent_field_does_not_hide_the_next_column() {
+    for line in ["12:00|password=|ERROR|failed", "a=1, password=, b=2", "a;password=;b"] {
+        assert_eq!(redact(line), line);
+    }
+    assert_eq!(redact("login password=|secret next"), "login password=[REDACTED] next");
 }
 
 #[test]

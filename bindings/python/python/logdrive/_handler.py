@@ -194,6 +194,8 @@ class Handler(_native.RecordHandler, logging.Handler):
     def _masked(self, record: logging.LogRecord, masking: _masking.Masking) -> logging.LogRecord:
         """Returns the record for the formatter. The core gets the original, and masks its attributes itself."""
         shown = masking.record(record)
+        if "extra" in vars(record):
+            masking.field("", _loguru_format.listed_arguments(self.target._is_redacted))
         if isinstance(shown.msg, str) and vars(shown).get("extra") is not vars(record).get("extra"):
             shown.msg = _loguru_format.with_values(shown.msg, vars(shown)["extra"])
         return shown

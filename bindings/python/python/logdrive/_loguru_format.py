@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import functools
 import re
 import string
@@ -64,6 +65,30 @@ def _find_hidden(template: str) -> frozenset[str] | None:
 
 
 _hidden_by: Callable[[str], frozenset[str] | None] = functools.lru_cache(_CACHED_FORMATS_MAX)(_find_hidden)
+
+
+def listed_arguments(is_redacted: Callable[[str], bool]) -> dict[str, str]:
+    """Returns the texts that the current call has put into its message for listed names, such as `{user.email}`.
+
+    The keys are dotted names. With `enqueue=True` the call is not on the stack, and the result is empty.
+    """
+    variables = _variables("loguru._logger")
+    template = variables.get("message")
+    arguments = variables.get("kwargs")
+    if not isinstance(template, str) or not arguments:
+        return {}
+
+    formatter = string.Formatter()
+    texts: dict[str, str] = {}
+    for _, field, specification, conversion in formatter.parse(template):
+        path = (field or "").replace("[", ".").replace("]", "")
+        if not field or path.partition(".")[0] not in arguments or not is_redacted(path):
+            continue
+        value = formatter.convert_field(formatter.get_field(field, (), arguments)[0], conversion)
+        # A specification may refer to positional arguments.
+        with contextlib.suppress(LookupError, ValueError):
+            texts[f"{path}.{len(texts)}"] = format(value, (specification or "").format_map(arguments))
+    return texts
 
 
 def with_values(text: str, extra: dict[Any, Any]) -> str:

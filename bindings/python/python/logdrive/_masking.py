@@ -88,10 +88,17 @@ class Masking:
             if value is not None and not isinstance(value, bool):
                 self._secrets[path] = _formatting.text(value)
             return REDACTED if type(value) is str else _PLACEHOLDER
-        if type(value) not in _CONTAINERS or depth == _DEPTH_MAX or self._containers == _CONTAINERS_MAX:
+
+        is_named_tuple = isinstance(value, tuple) and hasattr(type(value), "_asdict") and hasattr(type(value), "_make")
+        is_container = is_named_tuple or type(value) in _CONTAINERS
+        if not is_container or depth == _DEPTH_MAX or self._containers == _CONTAINERS_MAX:
             return value
 
         self._containers += 1
+        if is_named_tuple:
+            entries = value._asdict()
+            masked = self._entries(path, entries, depth + 1)
+            return value if masked is entries else value._make(masked.values())
         if isinstance(value, dict):
             return self._entries(path, value, depth + 1)
         members = [self.field(path, member, depth + 1) for member in value]

@@ -103,7 +103,9 @@ class Sink:
         """Returns the message and the line without the bound values that `redact` lists."""
         masking = Masking(self._handler.target)
         masked = masking.field("", extra)
-        if masked is extra and self._handler._stream is None:
+        arguments = _loguru_format.listed_arguments(self._handler.target._is_redacted)
+        masking.field("", arguments)
+        if masked is extra and not arguments and self._handler._stream is None:
             return text, formatted
 
         line = masking.scan(_loguru_format.with_values(formatted, masked))
