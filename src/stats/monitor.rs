@@ -181,7 +181,13 @@ impl Monitor {
         {
             self.reported.insert(Subject::Outage, (now, 0));
             let verdict = if *kind == ProblemKind::Full { "keep up" } else { "deliver" };
-            messages.push(format!("cannot {verdict}: {message}"));
+            let full = health.problems.iter().find(|it| it.kind == ProblemKind::Full);
+            messages.push(match full {
+                Some(full) if full.kind != *kind => {
+                    format!("cannot {verdict}: {message}; {}", full.message)
+                }
+                _ => format!("cannot {verdict}: {message}"),
+            });
         }
         let risk = self.risk;
         warnings.extend(messages.into_iter().map(|message| Warning {
@@ -346,6 +352,22 @@ mod tests {
         client.stats.sender.discovery_failure = "no such file".to_owned();
         let warned = (0..100).filter(|it| client.kinds(*it, Check::Periodic) == [("degraded", 0)]);
         assert_eq!(Vec::from_iter(warned), [10, 70]);
+    }
+
+    #[test]
+    fn the_warning_of_an_outage_says_that_the_spool_is_full() {
+        let mut client = Client::default();
+        client.stats.sender.discovery_failure = "no such file".to_owned();
+        client.stats.sender.stored = 1;
+        client.stats.sender.stored_bytes = 95;
+        client.stats.spool_bytes_max = 100;
+
+        let warnings = client.warnings(0, Check::Periodic);
+
+        assert!(
+            warnings[0].message.contains("no such file; the spool is 95 % full"),
+            "{warnings:?}"
+        );
     }
 
     #[test]
