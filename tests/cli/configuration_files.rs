@@ -93,6 +93,13 @@ fn the_sidecar_quotes_no_secret() {
 }
 
 #[test]
+fn a_password_with_a_question_mark_is_not_quoted_as_a_port() {
+    let url = format!("http://ada:{SECRET}?x@{}/app", reserved_address());
+    let error = String::from_utf8(logdrive(&["ship", "--to", &url]).stderr).unwrap();
+    assert!(error.contains("password in a URL") && !error.contains(SECRET), "{error}");
+}
+
+#[test]
 fn the_receiver_quotes_no_secret() {
     let cases = [
         ("password = '$'", "'--password'"),

@@ -87,6 +87,9 @@ impl Target {
         let spool_dir = (defaults.spool_dir)().map(|dir| (SPOOL_VARIABLE, dir));
         config.load_environment(spool_dir)?;
         config.load_environment(std::env::vars_os())?;
+
+        // A password may contain `?`, so only the whole URL shows what an error must not quote.
+        Config::new().set("url", &self.to)?;
         // Set the defaults as a URL, so that the user's URL overrides them.
         let place = self.to.split('?').next().unwrap_or_default();
         config.set("url", &format!("{place}?{}", defaults.options))?;
