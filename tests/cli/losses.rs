@@ -61,7 +61,7 @@ fn a_summary_and_the_metrics_count_a_corrupt_backlog_once() {
     let said = String::from_utf8(logdrive(&["ship", "--to", &url]).stderr).unwrap();
 
     assert!(said.contains("(earlier_run, damaged): 100; 100 records lost in total"), "{said}");
-    expect_metrics(&env, &[r#"logdrive_records_lost_total{name="shop",reason="damaged"} 100"#]);
+    expect_metrics(&env, &[r#"logdrive_records_lost_total{name="shop",cause="damaged"} 100"#]);
 }
 
 #[test]
@@ -82,7 +82,7 @@ fn the_metrics_count_a_loss_at_close_at_once_and_not_again_in_the_next_run() {
     let lost = summary["lost_total"].as_u64().unwrap();
     assert!(lost > 0, "{summary}");
     let metric = |reason, count| {
-        format!("logdrive_records_lost_total{{name=\"shop\",reason=\"{reason}\"}} {count}")
+        format!("logdrive_records_lost_total{{name=\"shop\",cause=\"{reason}\"}} {count}")
     };
     expect_metrics(&env, &[&metric("lost_at_close", lost)]);
 

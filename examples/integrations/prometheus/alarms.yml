@@ -24,12 +24,12 @@ groups:
           summary: "{{ $labels.instance }} lost records to corruption; check its disk"
       - alert: LogRecordsLostFromMemory
         expr: |
-          increase(logdrive_records_lost_total{reason=~"lost_at_close|ring_truncated"}[5m]) > 0
-          or logdrive_records_lost_total{reason=~"lost_at_close|ring_truncated"} > 0
+          increase(logdrive_records_lost_total{cause=~"lost_at_close|ring_truncated"}[5m]) > 0
+          or logdrive_records_lost_total{cause=~"lost_at_close|ring_truncated"} > 0
             unless logdrive_records_lost_total
               <= last_over_time(logdrive_records_lost_total[1d] offset 5m)
         annotations:
-          summary: "{{ $labels.name }} on {{ $labels.instance }} lost records: {{ $labels.reason }}"
+          summary: "{{ $labels.name }} on {{ $labels.instance }} lost records: {{ $labels.cause }}"
       - alert: LogFileLost
         expr: |
           increase(logdrive_files_lost_total[5m]) > 0

@@ -178,7 +178,7 @@ tests:
         values: "_x10 7x10 stale _x9 7x10"
       - series: 'logdrive_records_damaged_total{instance="web1", name="job"}'
         values: "_x10 7x10 stale _x9 7x10"
-      - series: 'logdrive_records_lost_total{instance="web1", name="job", reason="lost_at_close"}'
+      - series: 'logdrive_records_lost_total{instance="web1", name="job", cause="lost_at_close"}'
         values: "_x10 7x10 stale _x9 7x10"
       - series: 'logdrive_records_refused_total{instance="web1", name="job", reason="spool_full"}'
         values: "_x10 7x10 stale _x9 7x10"
@@ -204,7 +204,7 @@ tests:
       - eval_time: 11m
         alertname: LogRecordsLostFromMemory
         exp_alerts:
-          - exp_labels: {instance: web1, name: job, reason: lost_at_close}
+          - exp_labels: {instance: web1, name: job, cause: lost_at_close}
             exp_annotations:
               summary: "job on web1 lost records: lost_at_close"
       - eval_time: 33m

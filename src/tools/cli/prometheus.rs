@@ -259,7 +259,8 @@ fn add_losses(page: &mut Page, series: &[Series<'_>]) {
         }
 
         samples.extend(LossReason::all().map(|reason| Sample {
-            labels: vec![one.label, ("reason", reason.name())],
+            // Not `reason`, or a sum over that label would count a dropped record twice.
+            labels: vec![one.label, ("cause", reason.name())],
             value: losses.across_runs(reason) as f64,
         }));
     }

@@ -23,8 +23,11 @@ pub(crate) struct Summary {
     pub adopted_delivered: u64,
     /// Records sent over a protocol without acknowledgements.
     pub unconfirmed: u64,
-    #[serde(flatten, serialize_with = "losses_json")]
+    /// The source of `dropped`, `lost` and `lost_total`.
+    #[serde(skip)]
     losses: Losses,
+    #[serde(serialize_with = "json::object")]
+    dropped: Vec<(&'static str, u64)>,
     #[serde(skip)]
     dead_letters_lost: u64,
     #[serde(serialize_with = "json::object")]
@@ -33,6 +36,9 @@ pub(crate) struct Summary {
     damaged: u64,
     #[serde(skip)]
     arena_is_lost: bool,
+    /// The released name of `lost_at_close`.
+    lost: u64,
+    lost_total: u64,
     loss_reports: u64,
     spool_errors: u64,
     /// Records that are neither delivered nor lost yet. They are in the spool or still in the
@@ -59,14 +65,14 @@ impl Summary {
         let ended = sender.delivered + sender.unconfirmed + losses.of_accepted();
         let has_logged = stats.accepted > 0 && !stats.instance.is_empty();
         let instances = has_logged.then(|| (stats.instance.clone(), stats.accepted));
-        Self {
+
+        let mut summary = Self {
             instances: instances.into_iter().collect(),
             accepted: stats.accepted,
             delivered: sender.delivered + sender.adopted_delivered,
             adopted_delivered: sender.adopted_delivered,
             unconfirmed: sender.unconfirmed,
             stored: sender.adopted_stored + stats.accepted.saturating_sub(ended),
-            losses,
             dead_letters_lost: stats.dead_letters_lost,
             refused: stats.refused.clone(),
             damaged: sender.damaged + stats.spool_damages,
@@ -78,7 +84,17 @@ impl Summary {
             seconds,
             receivers: sender.receivers.clone(),
             discovery_failure: sender.discovery_failure.clone(),
-        }
+            ..Self::default()
+        };
+        summary.add_losses(&losses);
+        summary
+    }
+
+    fn add_losses(&mut self, losses: &Losses) {
+        self.losses.merge(losses);
+        self.dropped = self.losses.dropped();
+        self.lost = self.losses.get(Scope::ThisRun, LossReason::AtClose);
+        self.lost_total = self.losses.total();
     }
 
     /// Adds the summary of a later client.
@@ -98,7 +114,7 @@ impl Summary {
         self.bytes_wire += next.bytes_wire;
         self.seconds += next.seconds;
         self.discovery_failure = next.discovery_failure;
-        self.losses.merge(&next.losses);
+        self.add_losses(&next.losses);
 
         for (reason, count) in next.refused {
             add_count(&mut self.refused, reason, count);
@@ -117,7 +133,9 @@ impl Summary {
 
     /// Counts records that the command itself has dropped.
     pub(crate) fn add_dropped(&mut self, reason: DropReason, count: u64) {
-        self.losses.add(Scope::ThisRun, LossReason::Dropped(reason), count);
+        let mut losses = Losses::default();
+        losses.add(Scope::ThisRun, LossReason::Dropped(reason), count);
+        self.add_losses(&losses);
     }
 
     /// Returns `Good` only if nothing was refused, dropped, damaged or left in the spool.
@@ -241,24 +259,6 @@ fn reason(receiver: &ReceiverStats) -> String {
         "" => receiver.address.clone(),
         why => format!("{} ({why})", receiver.address),
     }
-}
-
-fn losses_json<S: Serializer>(losses: &Losses, serializer: S) -> Result<S::Ok, S::Error> {
-    #[derive(Serialize)]
-    struct Members {
-        lost_total: u64,
-        #[serde(serialize_with = "json::object")]
-        dropped: Vec<(&'static str, u64)>,
-        /// The released name of `lost_at_close`.
-        lost: u64,
-    }
-
-    let members = Members {
-        lost_total: losses.total(),
-        dropped: losses.dropped(),
-        lost: losses.get(Scope::ThisRun, LossReason::AtClose),
-    };
-    members.serialize(serializer)
 }
 
 fn three_decimals<S: Serializer>(value: &f64, serializer: S) -> Result<S::Ok, S::Error> {
