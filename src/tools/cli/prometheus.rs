@@ -258,11 +258,17 @@ fn add_losses(page: &mut Page, series: &[Series<'_>]) {
             losses.merge(&figures.losses());
         }
 
-        samples.extend(LossReason::all().map(|reason| Sample {
-            // Not `reason`, or a sum over that label would count a dropped record twice.
-            labels: vec![one.label, ("cause", reason.name())],
-            value: losses.across_runs(reason) as f64,
-        }));
+        let mut causes = BTreeMap::<&str, f64>::new();
+        for reason in LossReason::all() {
+            // Only `records_dropped_total` names these reasons, so that a search for one counts a
+            // record once.
+            let is_drop = matches!(reason, LossReason::Dropped(_));
+            let cause = if is_drop { "dropped" } else { reason.name() };
+            *causes.entry(cause).or_default() += losses.across_runs(reason) as f64;
+        }
+        for (cause, value) in causes {
+            samples.push(Sample { labels: vec![one.label, ("cause", cause)], value });
+        }
     }
 
     let help = "Records accepted and then lost, including those of earlier runs.";
