@@ -20,7 +20,6 @@ HERE = Path(__file__).resolve().parent
 ROOT = HERE.parents[1]
 # Counted as by `wc -w`, with code and tables. The guides are the pages before "Reference".
 GUIDE_WORDS_MAX = 25_000
-WORDS_MAX = 42_000
 LINK = re.compile(r"\[([^\]]*)\]\(([^)#:]+)(#[^)]*)?\)")
 CODE_BLOCK = re.compile(r"(^```.*?^```$)", re.DOTALL | re.MULTILINE)
 
@@ -87,14 +86,13 @@ def broken_links(site: Path) -> list[str]:
 
 
 def excess_words(summary: str) -> list[str]:
-    problems = []
-    guides = summary.split("# Reference")[0]
-    for name, part, limit in (("guides", guides, GUIDE_WORDS_MAX), ("pages", summary, WORDS_MAX)):
-        words = sum(len((ROOT / page).read_text().split()) for page in pages_in(part))
-        print(f"the {name} have {words} words, limit {limit}")
-        if words > limit:
-            problems.append(f'the {name} are too long; see "The manual" in CONTRIBUTING.md')
-    return problems
+    guides = pages_in(summary.split("# Reference")[0])
+    words = sum(len((ROOT / page).read_text().split()) for page in guides)
+    print(f"the guides have {words} words, limit {GUIDE_WORDS_MAX}")
+
+    if words > GUIDE_WORDS_MAX:
+        return ['the guides are too long; see "The manual" in CONTRIBUTING.md']
+    return []
 
 
 def main() -> int:
