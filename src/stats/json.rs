@@ -12,7 +12,7 @@ use crate::stats::problem::Problem;
 pub(super) fn object(members: &[(&'static str, StatValue<'_>)]) -> String {
     let mut out = Vec::new();
     write(&mut out, members);
-    String::from_utf8_lossy(&out).into_owned()
+    into_text(out)
 }
 
 /// Returns `problems` as a JSON array of objects.
@@ -33,7 +33,7 @@ pub(crate) fn problems_to_json(problems: &[Problem]) -> String {
         write(&mut out, &members);
     }
     out.push(b']');
-    String::from_utf8_lossy(&out).into_owned()
+    into_text(out)
 }
 
 /// Returns `losses` as a JSON object with the counts by reason for each scope.
@@ -45,7 +45,7 @@ pub(crate) fn losses_to_json(losses: &Losses) -> String {
         let counts = in_scope.map(|(kind, records)| (kind.reason.name(), records));
         write_members(out, counts, |out, records| write_number(out, &records));
     });
-    String::from_utf8_lossy(&out).into_owned()
+    into_text(out)
 }
 
 /// Reads `lost_at_close` from a statistics file, without a JSON parser, which the library may lack.
@@ -61,7 +61,11 @@ pub(crate) fn conditions_to_json(servers: &BTreeMap<String, Condition>) -> Strin
     let members = servers.iter().map(|(address, condition)| (address.as_str(), condition.name()));
     let mut out = Vec::new();
     write_members(&mut out, members, |out, name| write_string(out, name.as_bytes()));
-    String::from_utf8_lossy(&out).into_owned()
+    into_text(out)
+}
+
+fn into_text(json: Vec<u8>) -> String {
+    String::from_utf8(json).expect("JSON that is written from strings is UTF-8")
 }
 
 fn write(out: &mut Vec<u8>, figures: &[(&'static str, StatValue<'_>)]) {
