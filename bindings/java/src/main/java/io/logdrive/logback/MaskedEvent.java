@@ -23,6 +23,7 @@ final class MaskedEvent extends LoggingEvent {
   private final List<KeyValuePair> pairs;
   private final List<Marker> markers;
   private final Object[] arguments;
+  private String formatted;
 
   private MaskedEvent(ILoggingEvent original, Masking masking) {
     this.original = original;
@@ -108,7 +109,10 @@ final class MaskedEvent extends LoggingEvent {
 
   @Override
   public String getFormattedMessage() {
-    return format(original, arguments);
+    if (formatted == null) {
+      formatted = format(original, arguments);
+    }
+    return formatted;
   }
 
   @Override
