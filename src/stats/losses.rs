@@ -162,7 +162,7 @@ impl Losses {
     }
 
     /// Returns how many of the records in [`Snapshot::accepted`] are lost.
-    pub(crate) fn of_accepted(&self) -> u64 {
+    pub(crate) fn among_accepted(&self) -> u64 {
         self.sum(|kind| kind.scope == Scope::ThisRun && kind.reason != LossReason::RingTruncated)
     }
 

@@ -62,7 +62,7 @@ impl Summary {
     /// Summarizes a client's final statistics and its `losses`.
     pub(crate) fn of(stats: &Snapshot, losses: Losses, seconds: f64) -> Self {
         let sender = &stats.sender;
-        let ended = sender.delivered + sender.unconfirmed + losses.of_accepted();
+        let ended = sender.delivered + sender.unconfirmed + losses.among_accepted();
         let has_logged = stats.accepted > 0 && !stats.instance.is_empty();
         let instances = has_logged.then(|| (stats.instance.clone(), stats.accepted));
 

@@ -409,7 +409,6 @@ fn close_if_silent(cx: &mut SenderContext, lane: LaneId) {
     }
 }
 
-/// Records the cause of a failure, and keeps the time of the first failure since the last success.
 /// Methods that form batches and send them.
 impl PartitionedRouter {
     /// Sends batches until the lanes are full or nothing is left.

@@ -14,6 +14,7 @@ pub(super) struct Obstacle {
     pub is_slow_leader: bool,
 }
 
+/// Records the cause of a failure, and keeps the time of the first failure since the last success.
 pub(super) fn set_failure(failure: &mut Option<Obstacle>, now: Moment, cause: &str) {
     update(failure, now, cause).is_slow_leader = false;
 }
