@@ -2,8 +2,10 @@ package io.logdrive.frameworks;
 
 import static org.junit.jupiter.api.Assertions.assertDoesNotThrow;
 import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertNotNull;
 import static org.junit.jupiter.api.Assertions.assertNull;
+import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import ch.qos.logback.classic.Level;
 import ch.qos.logback.classic.LoggerContext;
@@ -26,6 +28,7 @@ import java.nio.file.Path;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.Arrays;
+import java.util.Collections;
 import java.util.Date;
 import java.util.LinkedHashMap;
 import java.util.List;
@@ -33,6 +36,7 @@ import java.util.Map;
 import java.util.Random;
 import java.util.UUID;
 import java.util.stream.IntStream;
+import net.logstash.logback.argument.StructuredArguments;
 import org.apache.logging.log4j.core.impl.Log4jLogEvent;
 import org.apache.logging.log4j.message.Message;
 import org.apache.logging.log4j.message.ParameterizedMessage;
@@ -49,6 +53,10 @@ import org.slf4j.helpers.MessageFormatter;
 class DeferredFormattingTest {
   private static final long MILLIS = 1_700_000_000_123L;
   private static final int TEMPLATES = 300;
+  private static final String SECRET = "sesame";
+  private static final long PIN = 918_273_645;
+  /** Enough for a template and a stack trace to be registered, and to get a plan. */
+  private static final int REPEATS = 5;
   private static final String[] PIECES = {
     "{}", "{}", "{}", "{}", "order ", " ", "{", "}", "{0}", "{ }", "%s", "\"", "\n", "ß", "😀", "\ud83d", "\ude00", "\\", "\0"
   };
@@ -188,6 +196,97 @@ class DeferredFormattingTest {
       logbacks.forEach(appender -> appender.doAppend(logbackEvent));
     }
     assertEquals(lines(logbacks.get(1).client(), "formatted.log"), lines(logbacks.get(0).client(), "deferred.log"));
+  }
+
+  private static List<Call> callsWithSecrets() {
+    String padding = "x".repeat(3000);
+    return List.of(
+        new Call("auth={}", new Object[] {SECRET}, Map.of()),
+        new Call("pin={}", new Object[] {PIN}, Map.of()),
+        new Call("{}={}", new Object[] {"auth", SECRET}, Map.of()),
+        new Call("au{}={}", new Object[] {"th", SECRET}, Map.of()),
+        new Call("auth=" + SECRET + " for {}", new Object[] {7}, Map.of()),
+        new Call("got {}", new Object[] {"{\"card\":{\"number\":\"" + SECRET + "\"}}"}, Map.of()),
+        new Call("got {}", new Object[] {Map.of("auth", SECRET)}, Map.of()),
+        new Call("sent {}", new Object[] {"open, " + SECRET}, Map.of("http.Auth", "open, " + SECRET)),
+        new Call("sent {}", new Object[] {PIN}, Map.of("pin", PIN)),
+        new Call("order {}", new Object[] {7}, Map.of("url", "/pay?auth=" + SECRET)),
+        new Call("order {}", new Object[] {7}, Map.of("card", "{\"number\":\"" + SECRET + "\"}")),
+        // Truncation would cut out the name, and keep the end of the value.
+        new Call("{} auth={}", new Object[] {padding, padding + SECRET}, Map.of()),
+        new Call("{} {}", new Object[] {padding, SECRET}, Map.of("auth", SECRET)));
+  }
+
+  /** Logs each call through both frameworks, alone and with an exception that repeats its text. */
+  private List<String> logSecrets(String file, String options) throws IOException {
+    String url = url(file, "redact=auth,pin,card.number&" + options);
+    var log4j = log4j(url);
+    var logback = logback(url);
+    logback.setLocation(file.equals("formatted.log"));
+
+    for (Call call : callsWithSecrets()) {
+      Throwable thrown = new IOException(MessageFormatter.arrayFormat(call.template, call.arguments).getMessage());
+      thrown.setStackTrace(new StackTraceElement[] {new StackTraceElement("shop.Cart", "pay", "Cart.java", 42)});
+      for (int repeat = 0; repeat < REPEATS; repeat++) {
+        Log4jLogEvent log4jEvent = event(new ParameterizedMessage(call.template, call.arguments), call.fields);
+        log4j.append(log4jEvent);
+        log4j.append(log4jEvent.asBuilder().setThrown(thrown).build());
+
+        LoggingEvent logbackEvent = event(call.template, call.arguments, call.fields);
+        logback.doAppend(logbackEvent);
+        logbackEvent.setThrowableProxy(new ThrowableProxy(thrown));
+        logback.doAppend(logbackEvent);
+      }
+    }
+
+    logback.client().dump();
+    return lines(logback.client(), file);
+  }
+
+  private static void assertNoSecret(List<String> lines) {
+    assertTrue(lines.size() >= 4 * REPEATS * callsWithSecrets().size(), "only " + lines.size() + " lines");
+    for (String line : lines) {
+      assertFalse(line.contains(SECRET) || line.contains(Long.toString(PIN)), line);
+    }
+  }
+
+  @ParameterizedTest
+  @ValueSource(strings = {"format=text", "format=json", "format=ecs", "format=otel", "layout={message}", "layout={message:.12} {fields}"})
+  void redactMasksTheSameAsInFormattedCalls(String options) throws IOException {
+    List<String> deferred = logSecrets("deferred.log", options);
+
+    assertNoSecret(deferred);
+    assertEquals(logSecrets("formatted.log", options), deferred);
+  }
+
+  @ParameterizedTest
+  @ValueSource(strings = {"record.bytes_max=2KiB", "level=warn&recorder=info&recorder.bytes=1MiB"})
+  void redactMasksTruncatedAndRecordedCalls(String options) throws IOException {
+    assertNoSecret(logSecrets("deferred.log", "format=ecs&" + options));
+  }
+
+  @Test
+  void redactDoesNotMakeTheCallFormat() throws Exception {
+    var appender = logback("memory://?redact=auth");
+    LoggingEvent event = null;
+    for (int repeat = 0; repeat < REPEATS; repeat++) {
+      event = event("sent {}", new Object[] {SECRET}, Map.of("auth", SECRET));
+      appender.doAppend(event);
+    }
+
+    assertNull(formattedMessage().get(event));
+    assertEquals("sent [REDACTED]", appender.client().takeRecords().get(REPEATS - 1).text());
+  }
+
+  @Test
+  void redactMasksAStructuredArgumentOfARepeatedTemplate() {
+    var appender = logback("memory://?redact=pin");
+    for (int repeat = 0; repeat < REPEATS; repeat++) {
+      appender.doAppend(event("sent {}", new Object[] {StructuredArguments.value("pin", 7)}, Map.of()));
+    }
+
+    List<String> texts = appender.client().takeRecords().stream().map(LoggedRecord::text).toList();
+    assertEquals(Collections.nCopies(REPEATS, "sent [REDACTED]"), texts);
   }
 
   private void assertSameLines(Client deferred, Client formatted) throws IOException {

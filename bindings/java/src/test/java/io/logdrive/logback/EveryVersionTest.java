@@ -72,6 +72,28 @@ class EveryVersionTest {
   }
 
   @ParameterizedTest
+  @ValueSource(strings = {"", "<encoder><pattern>%m %X%n</pattern></encoder>"})
+  void eachEventHasItsOwnContextWithoutRedactedValues(String encoder) throws Exception {
+    configure("<option>redact=auth</option>" + encoder);
+    MDC.put("auth", "sesame");
+    List<String> users = List.of("user-a", "user-b", "user-c");
+    for (int order = 0; order < users.size(); order++) {
+      MDC.put("user", users.get(order));
+      logger.info("order {} placed", order);
+      logger.info("order {} paid with {}", order, "sesame");
+    }
+    context.reset();
+
+    for (int order = 0; order < users.size(); order++) {
+      for (String step : List.of(" placed", " paid with [REDACTED]")) {
+        String record = receiver.record("order " + order + step);
+        assertTrue(record.contains(users.get(order)), record);
+        assertFalse(record.contains("sesame"), record);
+      }
+    }
+  }
+
+  @ParameterizedTest
   @ValueSource(
       strings = {
         "<layout class='ch.qos.logback.classic.PatternLayout'>" + MASKING + "</layout>",
