@@ -23,6 +23,8 @@ from rig import Child, Kafka, Rig
 # docs/guarantees.md.
 BLOCK = "spool.full=block&ring.full=block"
 FRANZ = "franz-go"
+# Follows the prefix in the name of a client with `codec=zstd`.
+ZSTD = " zstd"
 # The count of a run that ends after a time. Its numbers must fit in ten digits.
 UNLIMITED = 4_000_000_000
 
@@ -50,8 +52,11 @@ class Case:
     rounds: int = 3
     # Rounds that are not measured. A new broker spends more CPU time compiling than serving.
     warm_up: int = 0
-    # 1: franz-go also sends the severity header that logdrive's records have.
-    header: int = 0
+    # 1: franz-go also sends `severity` and `logdrive.id`, as it reads them from the round before its
+    # own. With keys, the same records have them. `ids` is the share of records with a `logdrive.id`.
+    header: int = 1
+    # 1: logdrive also runs with `codec=zstd`. franz-go keeps LZ4.
+    zstd: int = 0
     # 1: a named logger writes the records, in a scope. The peer sends the same two attributes.
     context: int = 1
     # Records have five attributes, with this many different sets of names. The peer uses zerolog.
@@ -77,6 +82,8 @@ class Bench:
         self.rig, self.case, self.topic = rig, case, topic
         self.kafka = kafka if case.output in ("kafka", "relay") else None
         self.scheme, self.tls = case.output, ARGUMENTS.tls and case.output == "kafka"
+        # When logdrive was last started, in Unix milliseconds.
+        self.started_ms = 0
         if self.kafka:
             self.link, self.addresses = self.kafka.link, self.kafka.addresses
             for number in range(case.topics):
@@ -105,14 +112,20 @@ class Bench:
         env.append(f"CONTEXT={case.context}")
         if client == FRANZ:
             env.append(f"LINGER_MS={case.linger}")
-            command = [*env, f"SEVERITY_HEADER={case.header}", rig.peer, "produce", hosts]
+            if case.header:
+                env.append(f"HEADERS_SINCE_MS={self.started_ms}")
+            command = [*env, rig.peer, "produce", hosts]
             child = rig.start(*command, *load, *[rig.certificate] * self.tls)
         else:
             options += f"&linger={case.linger}ms"
+            if client.endswith(ZSTD):
+                options += "&codec=zstd"
             trust = f"tls.ca_file={rig.certificate}" * self.tls
             query = "&".join(filter(None, [options, trust, BLOCK * (not case.rate), case.options]))
             url = f"{self.scheme}{'+tls' * self.tls}://{hosts}/{self.topic}0?{query}"
-            child = rig.start(*env, rig.loads[client], f"{url}&format={case.format}", *load)
+            program = rig.loads[client.removesuffix(ZSTD)]
+            self.started_ms = time.time_ns() // 1_000_000
+            child = rig.start(*env, program, f"{url}&format={case.format}", *load)
         child.read()
         return child
 
@@ -173,7 +186,9 @@ class Bench:
         if case.fault == "kills":
             self.verify_kills(next(iter(self.rig.loads)))
             return
-        clients = [*self.rig.loads, *[FRANZ] * (case.output == "kafka" and case.fault != "backlog")]
+        ours = [prefix + ZSTD for prefix in self.rig.loads if case.zstd]
+        ours += self.rig.loads
+        clients = [*ours, *[FRANZ] * (case.output == "kafka" and case.fault != "backlog")]
         total = case.warm_up + case.rounds
         rounds = [[self.measure(client) for client in clients] for _ in range(total)][case.warm_up :]
         results = {}
@@ -183,14 +198,15 @@ class Bench:
             results[client] = medians
         # A case with a fault measures neither CPU time nor rate.
         if FRANZ in results and not case.fault:
-            for client in self.rig.loads:
+            for client in ours:
                 print_ratios(client, results[client], results[FRANZ])
 
 
 def print_ratios(client: str, ours: dict[str, float], peer: dict[str, float]) -> None:
-    cpu = ours["cpu_us"] / peer["cpu_us"]
-    rate = ours["records/s"] / peer["records/s"]
-    print(f"  {client} / {FRANZ}: CPU time per record {cpu:.2f}, rate {rate:.2f}", flush=True)
+    names = ["records/s", "cpu_us", "wire_bytes", "broker_us"]
+    # A short round may take less than one tick of the broker's CPU time.
+    ratios = [f"{name} {ours[name] / peer[name]:.3f} " for name in names if peer[name]]
+    print(f"  {client} / {FRANZ}:", *ratios, flush=True)
 
 
 def arguments() -> argparse.Namespace:

@@ -7,6 +7,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"os"
+	"runtime"
 	"strings"
 	"sync/atomic"
 	"syscall"
@@ -20,7 +21,8 @@ const recordBytes, lines, warmUp, numberDigits = 200, 16384, 2000, 10
 const loggerName, requestID = "shop.orders", "5f2c9a1e7b3d4c68"
 
 // produce uses logdrive's default codec, the linger in LINGER_MS, and a buffer that does not limit
-// the rate.
+// the rate. With HEADERS_SINCE_MS, its records get the headers that logdrive has added to the same
+// records since that Unix time.
 func produce(args []string) {
 	corpus := orExit(os.ReadFile(args[1]))
 	keys, count, rate := integer(args[4]), integer(args[5]), integer(args[6])
@@ -29,8 +31,8 @@ func produce(args []string) {
 		topics[index] = fmt.Sprint(args[2], index)
 	}
 	linger := time.Duration(integer(os.Getenv("LINGER_MS"))) * time.Millisecond
+	connection := []kgo.Opt{kgo.SeedBrokers(strings.Split(args[0], ",")...)}
 	options := []kgo.Opt{
-		kgo.SeedBrokers(strings.Split(args[0], ",")...),
 		kgo.ProducerLinger(linger),
 		kgo.ProducerBatchCompression(kgo.Lz4Compression()),
 		kgo.MaxBufferedRecords(1_000_000),
@@ -38,19 +40,21 @@ func produce(args []string) {
 	if len(args) > 7 {
 		roots := x509.NewCertPool()
 		roots.AppendCertsFromPEM(orExit(os.ReadFile(args[7])))
-		options = append(options, kgo.DialTLSConfig(&tls.Config{RootCAs: roots}))
+		connection = append(connection, kgo.DialTLSConfig(&tls.Config{RootCAs: roots}))
 	}
-	client, ctx := orExit(kgo.NewClient(options...)), context.Background()
+	client, ctx := orExit(kgo.NewClient(append(options, connection...)...)), context.Background()
 	var headers []kgo.RecordHeader
-	if os.Getenv("SEVERITY_HEADER") == "1" {
-		headers = []kgo.RecordHeader{{Key: "severity", Value: []byte("INFO")}}
-	}
 	shapes, hasContext := integer(os.Getenv("SHAPES")), os.Getenv("CONTEXT") == "1"
 	if hasContext && shapes == 0 {
 		headers = append(headers,
 			kgo.RecordHeader{Key: "logger", Value: []byte(loggerName)},
 			kgo.RecordHeader{Key: "request_id", Value: []byte(requestID)})
 	}
+	var added addedHeaders
+	if since := os.Getenv("HEADERS_SINCE_MS"); since != "" {
+		added = readAddedHeaders(connection, topics, integer(since), warmUp+count)
+	}
+	headers = append(added.severity, headers...)
 	document := documents(os.Getenv("FORMAT"), shapes, hasContext)
 	var lost atomic.Int64
 	acknowledged := func(_ *kgo.Record, err error) {
@@ -58,7 +62,7 @@ func produce(args []string) {
 			lost.Add(1)
 		}
 	}
-	send := func(count, rate int) {
+	send := func(count, rate int, identified []identifiedRecord) {
 		start := time.Now()
 		for number := range count {
 			if rate > 0 {
@@ -66,6 +70,10 @@ func produce(args []string) {
 			}
 			record := kgo.SliceRecord(corpus[number%lines*recordBytes:][:recordBytes])
 			record.Topic, record.Headers = topics[number%len(topics)], headers
+			if len(identified) > 0 && identified[0].number == number {
+				record.Headers = identified[0].headers
+				identified = identified[1:]
+			}
 			if shapes > 0 {
 				record.Value = document(number, record.Value)
 			}
@@ -75,17 +83,20 @@ func produce(args []string) {
 			client.Produce(ctx, record, acknowledged)
 		}
 	}
-	send(warmUp, 0)
+	send(warmUp, 0, added.take(warmUp, keys, headers))
+	identified := added.take(count, keys, headers)
+	// The garbage of reading the headers is not the producer's.
+	runtime.GC()
 	orExit(0, client.Flush(ctx))
 	fmt.Println("started")
 	start, cpu := time.Now(), cpuMicros()
-	send(count, rate)
+	send(count, rate, identified)
 	fmt.Println("logged")
 	logged := time.Now()
 	orExit(0, client.Flush(ctx))
-	fmt.Printf("{\"records/s\":%f,\"cpu_us\":%f,\"lag_s\":%f,\"lost\":%d}\n",
+	fmt.Printf("{\"records/s\":%f,\"cpu_us\":%f,\"lag_s\":%f,\"lost\":%d,\"ids\":%f}\n",
 		float64(count)/time.Since(start).Seconds(), (cpuMicros()-cpu)/float64(count),
-		time.Since(logged).Seconds(), lost.Load())
+		time.Since(logged).Seconds(), lost.Load(), float64(len(identified))/float64(count))
 }
 
 func cpuMicros() float64 {
