@@ -24,24 +24,29 @@ impl RangeSet {
     /// Returns how many numbers were removed.
     pub(crate) fn remove(&mut self, range: &Range<u64>) -> u64 {
         let mut removed = 0;
-        while let Some((&start, &end)) = self.0.range(..range.end).next_back()
-            && end > range.start
+        while let Some((&start, stored_end)) = self.0.last_before_mut(&range.end)
+            && *stored_end > range.start
         {
-            self.0.remove(&start);
+            let end = *stored_end;
             removed += end.min(range.end) - start.max(range.start);
+            if start < range.start {
+                *stored_end = range.start;
+            } else {
+                self.0.remove(&start);
+            }
             if end > range.end {
                 self.0.insert(range.end, end);
             }
-            if start < range.start {
-                self.0.insert(start, range.start);
+            if start <= range.start {
+                break;
             }
         }
         removed
     }
 
     pub(crate) fn insert_all(&mut self, ranges: &[Range<u64>]) {
-        for range in ranges {
-            self.insert(range.clone());
+        for adjacent in ranges.chunk_by(|range, next| range.end == next.start) {
+            self.insert(adjacent[0].start..adjacent[adjacent.len() - 1].end);
         }
     }
 
@@ -111,8 +116,10 @@ mod tests {
             let start = rng.u64(..100);
             let range = start..start + rng.u64(1..9);
             if rng.bool() {
-                set.insert(range.clone());
-                model.extend(range);
+                let next = range.end + rng.u64(..2);
+                let ranges = [range, next..next + rng.u64(..3)];
+                set.insert_all(&ranges);
+                model.extend(ranges.into_iter().flatten());
             } else {
                 let removed = range.clone().filter(|number| model.remove(number)).count();
                 assert_eq!(set.remove(&range), removed as u64);
