@@ -134,7 +134,7 @@ pub(super) struct UnpackedFrame {
     codec: Codec,
     /// The spool's frame, if the records are read in its mapping instead of a copy.
     borrowed: Option<Frame>,
-    _charge: Option<Charge>,
+    pub(super) charge: Option<Charge>,
 }
 
 impl UnpackedFrame {
@@ -159,10 +159,10 @@ impl UnpackedFrame {
 
     /// Makes the frame count towards `window` until it is freed. `run_bytes` is the memory with
     /// which the partitions track its records.
-    pub(super) fn into_window(self, window: &Window, run_bytes: usize) -> Arc<Self> {
+    pub(super) fn into_window(self, window: &mut Window, run_bytes: usize) -> Arc<Self> {
         let mut footprint = self.footprint();
         footprint.heap_bytes += run_bytes;
-        Arc::new(Self { _charge: Some(window.charge(footprint)), ..self })
+        Arc::new(Self { charge: Some(window.charge(footprint)), ..self })
     }
 
     fn footprint(&self) -> Footprint {
@@ -515,7 +515,7 @@ impl PayloadBuilder {
             return None;
         }
         let records = frame.records();
-        Some(UnpackedFrame { unpacked, spool, records, codec, borrowed, _charge: None })
+        Some(UnpackedFrame { unpacked, spool, records, codec, borrowed, charge: None })
     }
 }
 

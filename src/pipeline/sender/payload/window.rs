@@ -69,12 +69,15 @@ pub(crate) struct Window {
     bytes_max: usize,
     heap_bytes_max: usize,
     partition_bytes: usize,
+    entered_bytes: u64,
 }
 
 /// Memory that counts as part of the window until this is dropped.
 pub(crate) struct Charge {
     used: Arc<Mutex<Footprint>>,
     footprint: Footprint,
+    /// [`Window::entered_bytes`] before this charge.
+    pub(crate) earlier_bytes: u64,
 }
 
 impl Window {
@@ -88,6 +91,7 @@ impl Window {
             bytes_max,
             heap_bytes_max: BYTES_MIN.max(bytes_max / HEAP_DIVISOR),
             partition_bytes: BYTES_PER_BATCH_BYTE * settings.batch.bytes as usize,
+            entered_bytes: 0,
         }
     }
 
@@ -111,15 +115,22 @@ impl Window {
         used.bytes() >= self.bytes || used.heap_bytes >= self.heap_bytes_max
     }
 
+    /// Returns the size of all frames that have ever entered the window.
+    pub(crate) fn entered_bytes(&self) -> u64 {
+        self.entered_bytes
+    }
+
     /// Whether frames of this footprint could all have been in the window at once. A quarter is
     /// allowed for the last frame.
     pub(crate) fn could_hold(&self, frames: Footprint) -> bool {
         frames.bytes() <= self.bytes_max / 4 * 5 && frames.heap_bytes <= self.heap_bytes_max / 4 * 5
     }
 
-    pub(crate) fn charge(&self, footprint: Footprint) -> Charge {
+    pub(crate) fn charge(&mut self, footprint: Footprint) -> Charge {
         self.used.lock().add(footprint);
-        Charge { used: Arc::clone(&self.used), footprint }
+        let earlier_bytes = self.entered_bytes;
+        self.entered_bytes += footprint.bytes() as u64;
+        Charge { used: Arc::clone(&self.used), footprint, earlier_bytes }
     }
 }
 

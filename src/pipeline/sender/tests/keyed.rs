@@ -90,6 +90,74 @@ fn a_wake_up_visits_only_the_partitions_that_have_records() {
     assert_eq!(router.active_partitions(), 3);
 }
 
+/// Returns a sender that has delivered most of a window, and got one more record 50 ms ago.
+fn after_a_full_window(is_spool_blocking: bool) -> Harness {
+    let options = "&codec=none&batch.window_bytes_max=1MiB";
+    let mut harness = Harness::healthy("kafka", 2, 1 << 30, options);
+    harness.network.lock().partitions = 50;
+    harness.commit(TOPIC, MIXED_KEYS, ["first".to_owned()]);
+    harness.drain();
+
+    harness.sender.mailbox.set_spool_blocking(is_spool_blocking);
+    commit_most_of_a_window(&mut harness);
+    harness.advance(SECOND / 50);
+    harness.commit(TOPIC, MIXED_KEYS, ["last".to_owned()]);
+    harness.advance(SECOND / 20);
+    harness
+}
+
+fn commit_most_of_a_window(harness: &mut Harness) {
+    for _ in 0..8 {
+        let lines = (0..RECORDS).map(|key| format!("{key} {}", "x".repeat(900)));
+        harness.commit(TOPIC, MIXED_KEYS, lines);
+    }
+}
+
+fn has_received_last(harness: &Harness) -> bool {
+    harness.received().iter().any(|line| line == "last")
+}
+
+#[test]
+fn a_small_batch_waits_for_the_window_to_refill_only_behind_a_full_spool() {
+    assert!(has_received_last(&after_a_full_window(false)));
+
+    let mut harness = after_a_full_window(true);
+    assert!(!has_received_last(&harness));
+    commit_most_of_a_window(&mut harness);
+    harness.advance(SECOND / 50);
+    assert!(has_received_last(&harness));
+}
+
+#[test]
+fn the_wait_for_a_refill_ends_if_no_records_follow() {
+    for (stays_full, time) in [(true, SECOND / 5), (false, SECOND / 40)] {
+        let mut harness = after_a_full_window(true);
+        assert!(!has_received_last(&harness));
+        harness.sender.mailbox.set_spool_blocking(stays_full);
+        harness.advance(time);
+        assert!(has_received_last(&harness));
+    }
+}
+
+/// The first batches free their frames in the window, but no segment of the spool.
+#[test]
+fn partitions_that_keep_the_spool_full_do_not_wait_for_a_refill() {
+    const KEYS: usize = 150;
+    const FRAMES: usize = 16 * KEYS;
+    let options = "&codec=none&batch.window_bytes_max=4MiB";
+    let mut harness = Harness::healthy("kafka", 2, 1 << 30, options);
+    harness.network.lock().partitions = 1_000;
+    harness.commit(TOPIC, MIXED_KEYS, [format!("first {}", "x".repeat(10_000))]);
+    harness.drain();
+
+    harness.sender.mailbox.set_spool_blocking(true);
+    for frame in 0..FRAMES {
+        harness.commit(TOPIC, MIXED_KEYS, [format!("{} {}", frame % KEYS, "x".repeat(900))]);
+    }
+    harness.advance(SECOND / 10);
+    assert_eq!(harness.received().len(), 1 + FRAMES);
+}
+
 #[test]
 fn batches_without_keys_reach_all_of_many_partitions() {
     const PARTITIONS: usize = 50;

@@ -73,6 +73,7 @@ mod cluster;
 mod obstacle;
 mod partition;
 mod partitions;
+mod refill;
 mod run_queue;
 mod topic;
 
@@ -105,6 +106,7 @@ use crate::stats::blocked::{BLOCKED_QUEUES_MAX, BlockedQueue};
 use crate::storage::spool::{DropReason, QueueClass, Resolution};
 use cluster::{Cluster, ClusterMatch};
 use partition::{NextBatch, Partition, PartitionBatch};
+use refill::Refill;
 use topic::{TimeRule, Topic};
 
 /// How long a topic stays in metadata requests after its last record (Java's
@@ -146,6 +148,9 @@ const GROWTH_MAX: usize = 4;
 const UNPROVEN_BYTES_MAX: usize = 64 << 10;
 /// The stored bytes that one dispatch reads into the window, before responses are handled again.
 const READ_BYTES_MAX: usize = 4 << 20;
+/// The compressed bytes of keyed batches that one dispatch builds, unless workers need more. They
+/// fit into one request, which the broker can append while the next is built.
+const BUILT_BYTES_MAX: usize = 900_000;
 /// No service limits its requests to less than this, so a smaller batch is not split because
 /// connections close.
 const REQUEST_LIMIT_BYTES_MIN: usize = 16 << 10;
@@ -232,6 +237,9 @@ pub(crate) struct PartitionedRouter {
     pub(crate) regressions: u64,
     /// A counter that rotates which topic is served first in a dispatch.
     turn: usize,
+    /// The estimated size of the keyed batches and retries that this dispatch has built.
+    built_bytes: usize,
+    refill: Refill,
     random: fastrand::Rng,
 }
 
@@ -251,6 +259,8 @@ impl PartitionedRouter {
             checks_origins: false,
             regressions: 0,
             turn: 0,
+            built_bytes: 0,
+            refill: Refill::default(),
             random: fastrand::Rng::with_seed(seed),
         }
     }
@@ -411,7 +421,7 @@ fn close_if_silent(cx: &mut SenderContext, lane: LaneId) {
 
 /// Methods that form batches and send them.
 impl PartitionedRouter {
-    /// Sends batches until the lanes are full or nothing is left.
+    /// Sends batches until the lanes are full, nothing is left or `BUILT_BYTES_MAX` is reached.
     pub(crate) fn dispatch(&mut self, cx: &mut SenderContext) {
         if !cx.backlog.is_restored() || !cx.backlog.restored.is_empty() {
             return;
@@ -439,6 +449,8 @@ impl PartitionedRouter {
         let first = self.turn.checked_rem(active.len()).unwrap_or(0);
         active.rotate_left(first);
         fill_window(cx, &mut active);
+        self.refill.observe(cx);
+        self.built_bytes = 0;
         while !active.is_empty() {
             active
                 .retain_mut(|topic| self.send_partitions(cx, topic) | self.send_unkeyed(cx, topic));
@@ -611,25 +623,44 @@ impl PartitionedRouter {
         (topic.probe_at.is_none_or(|at| at <= cx.now)).then_some((leader, turn))
     }
 
+    /// Returns the partitions that have a batch to retry or enough keyed records. Those with the
+    /// oldest records are first, because they keep the window and the spool from freeing memory.
+    fn partitions_in_turn(&self, cx: &mut SenderContext, topic: &Topic) -> Vec<i32> {
+        let awaits_refill = self.refill.is_awaited(cx);
+        let mut in_turn = Vec::new();
+        for partition in topic.partitions.active() {
+            let queued = &partition.queued;
+            let has_enough =
+                !queued.is_empty() && (!awaits_refill || refill::is_enough(cx, queued));
+            if has_enough || partition.is_retrying() {
+                in_turn.push((queued.position(), partition.index));
+            }
+        }
+
+        in_turn.sort_unstable();
+        in_turn.iter().map(|(_, index)| *index).collect()
+    }
+
     /// Sends at most one batch per partition of the topic: a waiting batch, or a new one of keyed
     /// records. Returns whether any batch was sent.
     fn send_partitions(&mut self, cx: &mut SenderContext, topic: &mut Topic) -> bool {
-        let first = topic.next_partition;
-        let has_unsent = |it: &&Partition| !it.queued.is_empty() || it.is_retrying();
-        let mut in_turn =
-            Vec::from_iter(topic.partitions.active().filter(has_unsent).map(|it| it.index));
+        if self.built_bytes >= BUILT_BYTES_MAX {
+            cx.wake_by(cx.now);
+            return false;
+        }
+        let in_turn = self.partitions_in_turn(cx, topic);
         if in_turn.is_empty() {
             return false;
         }
-        in_turn.sort_unstable();
-        let before = in_turn.partition_point(|index| *index < first);
-        in_turn.rotate_left(before);
         let mut has_sent = false;
-        let mut skipped = None;
         let together_bytes = together_bytes(cx, topic);
         let mut departures = Departures::default();
         let start = cx.pool.now();
         for index in in_turn {
+            if self.built_bytes >= BUILT_BYTES_MAX.max(together_bytes) {
+                cx.wake_by(cx.now);
+                break;
+            }
             let Some(partition) = topic.partitions.get(index) else { continue };
             let Some((leader, turn)) = self.next_batch_of(cx, topic, partition, QueueClass::Keyed)
             else {
@@ -641,14 +672,13 @@ impl PartitionedRouter {
                 NextBatch::Waiting(_) => partition.unacknowledged_bytes(),
             };
             if turn == NextBatch::New && may_grow(cx, topic, partition, bytes) {
-                skipped.get_or_insert(index);
                 continue;
             }
             let Some((reserved, _)) = self.reserve(cx, topic, &[(leader, index)], bytes) else {
                 self.leaders[leader].is_full = true;
-                skipped.get_or_insert(index);
                 continue;
             };
+            self.built_bytes += bytes.min(cx.settings.batch.bytes as usize);
             let (batch, unpacked) = match turn {
                 NextBatch::Waiting(batch) => (batch, Vec::new()),
                 NextBatch::New => form_keyed(cx, topic, index, reserved.0),
@@ -667,7 +697,6 @@ impl PartitionedRouter {
                 has_sent |= self.send_together(cx, topic, std::mem::take(&mut departures));
             }
         }
-        topic.next_partition = skipped.unwrap_or(first);
         has_sent |= self.send_together(cx, topic, departures);
         cx.backlog.mailbox().work_queue().add_sender_effort(cx.pool.now().since(start));
         has_sent

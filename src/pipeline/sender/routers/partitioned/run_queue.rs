@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::ops::Range;
 use std::sync::Arc;
 
-use crate::pipeline::sender::backlog::selection::SpoolId;
+use crate::pipeline::sender::backlog::selection::{Position, SpoolId};
 use crate::pipeline::sender::payload::UnpackedFrame;
 
 /// A queue keeps room for this many runs however few it has.
@@ -42,6 +42,16 @@ impl RunQueue {
     /// Returns the estimated compressed size of all runs.
     pub(super) fn bytes(&self) -> usize {
         self.bytes
+    }
+
+    /// Returns the position of the oldest record.
+    pub(super) fn position(&self) -> Option<Position> {
+        self.runs.front().map(|run| (run.spool, run.records.start))
+    }
+
+    /// Returns the frame of the oldest record, if that is in the window.
+    pub(super) fn oldest_frame(&self) -> Option<&UnpackedFrame> {
+        self.runs.front()?.frame.as_deref()
     }
 
     pub(super) fn push(&mut self, run: KeyedRun) {

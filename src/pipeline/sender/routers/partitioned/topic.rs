@@ -76,8 +76,6 @@ pub(super) struct Topic {
     /// Whether the topic's message format is too old for sequence numbers.
     pub(super) is_unnumbered: bool,
     pub(super) time_rule: Option<TimeRule>,
-    /// The partition at which the next round of sending starts.
-    pub(super) next_partition: i32,
     /// The compressed size of the keyed records that the last burst of reads found in the spool. If
     /// it is large, the topic is *busy*: a partition may delay a small batch, since more records
     /// will soon follow.
@@ -112,7 +110,6 @@ impl Topic {
             failure: None,
             is_unnumbered: false,
             time_rule: None,
-            next_partition: 0,
             burst_bytes: 0,
             is_burst_over: true,
             has_unread: false,
@@ -353,7 +350,7 @@ impl Topic {
             }
         };
         let unpacked =
-            unpacked.map(|it| it.into_window(&cx.payloads.window, runs.len() * RUN_BYTES));
+            unpacked.map(|it| it.into_window(&mut cx.payloads.window, runs.len() * RUN_BYTES));
         let mut taken = selection.with(Vec::with_capacity(runs.len()));
         for (index, records) in runs {
             let partition = self.partition(index);
