@@ -5,6 +5,7 @@ HPC, Hadoop, HealthApp, Linux, OpenSSH, OpenStack, Proxifier, Windows and Zookee
 """
 
 import dataclasses
+from typing import Literal
 
 from counts import Counts
 
@@ -45,7 +46,19 @@ class Otlp:
     budget: Counts
 
 
-Case = Send | Receive | Otlp
+@dataclasses.dataclass(frozen=True)
+class Export:
+    """The cost of the C library's background threads, which send OTLP in real time."""
+
+    # An adapter's events, or the lines of loghub.
+    load: Literal["events", "lines"]
+    # With the default linger, a request has a tenth of a second's records.
+    flush_records: int
+    records: int
+    budget: Counts
+
+
+Case = Send | Receive | Otlp | Export
 
 # A budget lists instructions, system calls, wire bytes and the delay in milliseconds.
 CASES: dict[str, Case] = {
@@ -66,4 +79,9 @@ CASES: dict[str, Case] = {
     "receive-2000": Receive(batch_records=2000, records=60_000, budget=Counts(instructions=1100)),
     "receive-2": Receive(batch_records=2, records=1000, budget=Counts(instructions=7200)),
     "otlp": Otlp(lines=100_000, budget=Counts(wire_bytes=22)),
+    "otlp-events": Export("events", 2000, 24_000, Counts()),
+    "otlp-events-100": Export("events", 10, 1000, Counts()),
+    "otlp-events-10": Export("events", 1, 100, Counts()),
+    "otlp-lines": Export("lines", 2000, 24_000, Counts()),
+    "otlp-lines-100": Export("lines", 10, 1000, Counts()),
 }

@@ -1,11 +1,13 @@
 """Measures the gzipped bytes per line in the plain case of benches/otlp.py."""
 
+import contextlib
 import gzip
 import http.server
 import queue
 import subprocess
 import tempfile
 import threading
+from collections.abc import Iterator
 from pathlib import Path
 
 from cases import Otlp
@@ -23,8 +25,8 @@ class Collector(http.server.ThreadingHTTPServer):
         super().__init__(("127.0.0.1", 0), Handler)
         self.bodies: queue.Queue[bytes] = queue.Queue()
 
-    def await_lines(self, lines: int) -> int:
-        """Returns the size of the requests that have brought them."""
+    def await_lines(self, lines: int, marker: str) -> int:
+        """Returns the size of the requests that have brought them. Each line has `marker` once."""
         received = 0
         wire_bytes = 0
         while received < lines:
@@ -32,7 +34,7 @@ class Collector(http.server.ThreadingHTTPServer):
                 body = self.bodies.get(timeout=SILENCE_SECONDS_MAX)
             except queue.Empty:
                 break
-            received += gzip.decompress(body).count(AGENT.encode())
+            received += gzip.decompress(body).count(marker.encode())
             wire_bytes += len(body)
         if received != lines:
             raise SystemExit(f"{received} of {lines} lines arrived over OTLP")
@@ -53,6 +55,16 @@ class Handler(http.server.BaseHTTPRequestHandler):
         self.server.bodies.put(body)
 
 
+@contextlib.contextmanager
+def serving() -> Iterator[Collector]:
+    with Collector() as collector:
+        threading.Thread(target=collector.serve_forever, daemon=True).start()
+        try:
+            yield collector
+        finally:
+            collector.shutdown()
+
+
 def access_line(number: int) -> str:
     size = number * 7919 % 100_000
     request = f"GET /cart/{number} HTTP/1.1"
@@ -69,16 +81,12 @@ def ship(lines: int, binary: str, collector: Collector) -> int:
         command = [binary, "sidecar", "--to", url, "--spool", f"{work}/spool", *source]
         with subprocess.Popen(command, stderr=subprocess.DEVNULL) as sidecar:
             try:
-                return collector.await_lines(lines)
+                return collector.await_lines(lines, AGENT)
             finally:
                 sidecar.terminate()
 
 
 def measure(case: Otlp, binary: str) -> Counts:
-    with Collector() as collector:
-        threading.Thread(target=collector.serve_forever, daemon=True).start()
-        try:
-            wire_bytes = ship(case.lines, binary, collector)
-        finally:
-            collector.shutdown()
+    with serving() as collector:
+        wire_bytes = ship(case.lines, binary, collector)
     return Counts(wire_bytes=wire_bytes / case.lines)

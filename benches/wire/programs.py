@@ -47,6 +47,10 @@ class Programs:
         return self._compile(["feed", "load"], self.prefix / "lib", [])
 
     @functools.cached_property
+    def export(self) -> Path:
+        return self._compile(["export"], self.prefix / "lib", [])
+
+    @functools.cached_property
     def simulate(self) -> Path:
         return self._compile(SIMULATION_SOURCES, self._library_without_counter(), SIMULATION_FLAGS)
 

@@ -14,10 +14,11 @@ import os
 import tempfile
 from pathlib import Path
 
+import export
 import otlp
 import receive
 import send
-from cases import CASES, Case, Otlp, Receive, Send
+from cases import CASES, Case, Export, Otlp, Receive, Send
 from counts import Counts
 from programs import Programs
 from rules import RULES
@@ -29,6 +30,8 @@ def measure(case: Case, programs: Programs, arguments: argparse.Namespace) -> Co
             return send.measure(case, programs, arguments.options, arguments.functions)
         case Receive():
             return receive.measure(case, programs, arguments.binary, arguments.functions)
+        case Export():
+            return export.measure(case, programs, arguments.options, arguments.functions)
         case Otlp():
             return otlp.measure(case, arguments.binary)
 
@@ -63,7 +66,7 @@ def parse_arguments() -> argparse.Namespace:
     parser.add_argument("--prefix", type=Path, required=True, help="where logdrive is installed")
     parser.add_argument("--binary", default=os.environ.get("BIN", "logdrive"), help="the command")
     parser.add_argument("--functions", type=int, default=0, help="list this many of the costliest")
-    parser.add_argument("--options", default="", help="further URL options of the simulated client")
+    parser.add_argument("--options", default="", help="further URL options of the measured client")
     arguments = parser.parse_args()
     for name in arguments.cases:
         if name not in CASES:
