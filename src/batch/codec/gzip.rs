@@ -14,7 +14,7 @@ pub(super) const LEVELS: RangeInclusive<i32> = 1..=9;
 
 /// The fixed gzip header: the magic, the deflate method, no flags, no modification time, no extra
 /// flags and an unknown operating system.
-const MEMBER_HEADER: [u8; 10] = [0x1f, 0x8b, 8, 0, 0, 0, 0, 0, 0, 0xff];
+pub(crate) const MEMBER_HEADER: [u8; 10] = [0x1f, 0x8b, 8, 0, 0, 0, 0, 0, 0, 0xff];
 /// The number of bytes by which the output buffer grows when deflate has filled it.
 const GROW_BYTES: usize = 64 << 10;
 

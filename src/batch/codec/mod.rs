@@ -5,7 +5,7 @@
 //! A body is exactly one frame of its codec, or one gzip member. The size limit is enforced during
 //! decompression, whatever size a frame header claims.
 
-mod gzip;
+pub(crate) mod gzip;
 mod lz4;
 mod output;
 mod snappy;

@@ -1,15 +1,9 @@
 //! The body of a request: encoded batches, compressed as they are appended.
 //!
-//! Bodies are encoded and compressed at send time, above 16 KiB on `logdrive-enc` threads. gzip
-//! uses miniz_oxide at level 1, which on OTLP bodies is about as fast as zlib-rs and libdeflate at
-//! the same size.
-
-use std::io::Write;
-
-use flate2::Compression;
-use flate2::write::GzEncoder;
+//! Bodies are encoded and compressed at send time, above 16 KiB on `logdrive-enc` threads.
 
 use crate::batch::Codec;
+use crate::outputs::http::gzip::Gzip;
 use crate::outputs::http::{Form, Part, Service};
 use crate::outputs::records;
 use crate::outputs::session::{Portion, Source};
@@ -40,9 +34,9 @@ pub(super) fn encode(service: &dyn Service, batches: Vec<(Batch, Vec<u8>)>) -> E
             continue;
         };
         if piece.records > 0 {
-            body.get_or_insert_with(|| Body::new(piece.is_compressed)).append(&piece.bytes);
             body_bytes += piece.bytes.len();
             included.push(Some(Included { records: piece.records, bytes: piece.bytes.len() }));
+            body.get_or_insert_with(|| Body::new(piece.is_compressed)).append(piece.bytes);
         }
         if piece.records < batch.portion.records {
             break;
@@ -90,28 +84,28 @@ fn encode_batch(
 #[cfg(feature = "cli")]
 pub(crate) fn framed(bytes: &[u8], codec: Codec) -> Vec<u8> {
     let mut body = Body::new(codec != Codec::None);
-    body.append(bytes);
+    body.append(bytes.to_vec());
     body.finish()
 }
 
 /// A body under construction.
 enum Body {
     Plain(Vec<u8>),
-    Gzip(Box<GzEncoder<Vec<u8>>>),
+    Gzip(Gzip),
 }
 
 impl Body {
     fn new(compresses: bool) -> Self {
         match compresses {
-            true => Self::Gzip(Box::new(GzEncoder::new(Vec::new(), Compression::fast()))),
+            true => Self::Gzip(Gzip::new()),
             false => Self::Plain(Vec::new()),
         }
     }
 
-    fn append(&mut self, bytes: &[u8]) {
+    fn append(&mut self, bytes: Vec<u8>) {
         match self {
-            Self::Plain(body) => body.extend_from_slice(bytes),
-            Self::Gzip(encoder) => encoder.write_all(bytes).expect("a vector accepts every write"),
+            Self::Plain(body) => body.extend_from_slice(&bytes),
+            Self::Gzip(encoder) => encoder.append(bytes),
         }
     }
 
@@ -120,10 +114,7 @@ impl Body {
     fn finish(self) -> Vec<u8> {
         let (encoding, body) = match self {
             Self::Plain(body) => ("", body),
-            Self::Gzip(encoder) => (
-                "Content-Encoding: gzip\r\n",
-                encoder.finish().expect("a vector accepts every write"),
-            ),
+            Self::Gzip(encoder) => ("Content-Encoding: gzip\r\n", encoder.finish()),
         };
         let head = format!("{encoding}Content-Length: {}\r\n\r\n", body.len());
         [head.as_bytes(), &body].concat()
