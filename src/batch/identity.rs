@@ -31,6 +31,7 @@ const RECORD_COUNT: usize = FIRST_RECORD + 8;
 ///
 /// Usually only a batch's first record has one. A batch that was merged from others has several, so
 /// readers must check every record.
+#[inline(always)]
 pub fn identity(record: &RecordView<'_>) -> Option<BatchIdentity> {
     let (name, value) = record.headers().next()?;
     if name != IDENTITY_NAME {

@@ -22,6 +22,11 @@ pub(crate) struct Decoder {
     /// The encoded headers that `resource` was decoded from. Consecutive records usually have the
     /// same resource, which then need not be decoded again.
     resource_headers: Vec<u8>,
+    /// The encoded headers that both `fields` and `resource` were decoded from. The records of one
+    /// request or file often repeat them.
+    sections: Vec<u8>,
+    /// Their number, or `None` if `sections` is out of date.
+    section_headers: Option<u32>,
     /// Holds the parsed top-level members if the record's message is itself a JSON document.
     document: FieldsBuf,
     /// The message, if it was stored in another charset.
@@ -31,15 +36,80 @@ pub(crate) struct Decoder {
 impl Default for Decoder {
     fn default() -> Self {
         let [fields, resource, document] = [(); 3].map(|()| FieldsBuf::unbounded());
-        Self { fields, resource, resource_headers: Vec::new(), document, converted: Vec::new() }
+        Self {
+            fields,
+            resource,
+            resource_headers: Vec::new(),
+            sections: Vec::new(),
+            section_headers: None,
+            document,
+            converted: Vec::new(),
+        }
     }
 }
 
 impl Decoder {
+    /// Like [`Decoder::decode`], for a record whose headers may be malformed. Attributes that
+    /// repeat those of the previous record are neither validated nor decoded again.
+    #[inline(always)]
+    pub(crate) fn validate_and_decode<'a>(
+        &'a mut self,
+        record: &RecordView<'a>,
+    ) -> Option<Entry<'a>> {
+        // This is the order in which a client stores the headers.
+        let mut headers = record.headers();
+        let severity = headers.next_if_named(SEVERITY_HEADER);
+        let time = headers.next_if_named(TIME_HEADER);
+        let is_repeated = record.key.is_none()
+            && self.section_headers == Some(headers.remaining())
+            && self.sections == headers.as_bytes();
+        if !is_repeated {
+            headers.validate().ok()?;
+            if record.key.is_some() || !self.read_sections(headers) {
+                return Some(self.decode(record));
+            }
+        }
+
+        Some(Entry {
+            nanos: nanos(record, time),
+            severity,
+            text: message(record, &mut self.converted),
+            fields: self.fields.fields(),
+            resource: self.resource.fields(),
+        })
+    }
+
+    /// Reads a record's attributes, if it has any, and its resource. Returns false if `headers`
+    /// start with anything else.
+    fn read_sections(&mut self, mut headers: Headers<'_>) -> bool {
+        let sections = headers.clone();
+        self.fields.clear();
+        if let Some(letters) = headers.next_if_named(TYPES_HEADER.as_bytes()) {
+            read_section(&mut self.fields, letters, &mut headers);
+        }
+
+        let rest = headers.as_bytes();
+        let Some(letters) = headers.next_if_named(RESOURCE_NAME.as_bytes()) else { return false };
+        self.read_resource(rest, letters, headers);
+        sections.as_bytes().clone_into(&mut self.sections);
+        self.section_headers = Some(sections.remaining());
+        true
+    }
+
+    /// `encoded` is the header that has the type `letters`, and the `headers` after it.
+    fn read_resource(&mut self, encoded: &[u8], letters: &[u8], mut headers: Headers<'_>) {
+        if encoded != self.resource_headers {
+            encoded.clone_into(&mut self.resource_headers);
+            self.resource.clear();
+            read_section(&mut self.resource, letters, &mut headers);
+        }
+    }
+
     /// Decodes a stored record into its time, severity, message, attributes and resource. It may
     /// come from any logdrive version or another Kafka producer. Its key becomes the attribute
     /// `key`.
     pub(crate) fn decode<'a>(&'a mut self, record: &RecordView<'a>) -> Entry<'a> {
+        self.section_headers = None;
         self.fields.clear();
         if let Some(key) = record.key {
             self.fields.push("key", Value::String(key));
@@ -55,11 +125,7 @@ impl Decoder {
             } else if name == TYPES_HEADER.as_bytes() {
                 read_section(&mut self.fields, text, &mut headers);
             } else if name == RESOURCE_NAME.as_bytes() {
-                if rest != self.resource_headers {
-                    rest.clone_into(&mut self.resource_headers);
-                    self.resource.clear();
-                    read_section(&mut self.resource, text, &mut headers);
-                }
+                self.read_resource(rest, text, headers);
                 has_resource = true;
                 break;
             } else if !is_reserved(name) {
@@ -67,16 +133,8 @@ impl Decoder {
                 stored::decode_listed(&mut self.fields, typed.get_or_insert_with(find), name, text);
             }
         }
-        let millis = u64::try_from(record.timestamp_ms).unwrap_or(0);
-        let time = time.and_then(|digits| str::from_utf8(digits).ok()?.parse().ok());
-        let mut nanos = time.unwrap_or(millis.saturating_mul(NANOS_PER_MILLI));
-        let mut text = match record.message() {
-            Cow::Borrowed(text) => text,
-            Cow::Owned(text) => {
-                self.converted = text;
-                &self.converted
-            }
-        };
+        let mut nanos = nanos(record, time);
+        let mut text = message(record, &mut self.converted);
         if !has_resource {
             self.resource.clear();
             self.resource_headers.clear();
@@ -92,8 +150,37 @@ impl Decoder {
 }
 
 fn read_section(out: &mut FieldsBuf, letters: &[u8], headers: &mut Headers<'_>) {
-    for (letter, (name, text)) in letters.iter().zip(headers) {
+    for letter in letters {
+        let Some((name, text)) = headers.next() else { return };
         stored::decode(out, *letter, name, text.unwrap_or_default());
+    }
+}
+
+/// Returns the time of `record`, whose time header has the value `time`.
+#[inline(always)]
+fn nanos(record: &RecordView<'_>, time: Option<&[u8]>) -> u64 {
+    let millis = u64::try_from(record.timestamp_ms).unwrap_or(0);
+    time.and_then(parse_nanos).unwrap_or(millis.saturating_mul(NANOS_PER_MILLI))
+}
+
+fn parse_nanos(text: &[u8]) -> Option<u64> {
+    // Times from 2001 to 2286 have this many digits, which cannot overflow.
+    if let Ok(digits) = <&[u8; 19]>::try_from(text)
+        && digits.iter().fold(true, |are_digits, byte| are_digits & byte.is_ascii_digit())
+    {
+        return Some(digits.iter().fold(0, |number, digit| 10 * number + u64::from(digit - b'0')));
+    }
+    str::from_utf8(text).ok()?.parse().ok()
+}
+
+#[inline(always)]
+fn message<'a>(record: &RecordView<'a>, converted: &'a mut Vec<u8>) -> &'a [u8] {
+    match record.message() {
+        Cow::Borrowed(text) => text,
+        Cow::Owned(text) => {
+            *converted = text;
+            converted
+        }
     }
 }
 
@@ -171,20 +258,73 @@ mod tests {
         String::from_utf8(out).unwrap()
     }
 
-    fn decode<R>(value: &str, headers: &[(&str, &str)], check: impl Fn(Entry<'_>) -> R) -> R {
+    fn batch(key: Option<&[u8]>, value: &str, headers: &[(&str, &str)]) -> (Header, Vec<u8>) {
         let (mut builder, mut out) = (Builder::default(), Vec::new());
         let headers = headers.iter().map(|(name, text)| (name.as_bytes(), Some(text.as_bytes())));
-        builder.push(&Record {
-            timestamp_ms: 5,
-            key: None,
-            value: Some(value.as_bytes()),
-            headers,
-        });
+        let record = Record { timestamp_ms: 5, key, value: Some(value.as_bytes()), headers };
+        // Only the first record has the identity header.
+        builder.push(&record);
+        builder.push(&record);
         let instance = InstanceId([7; 16]);
-        let identity = BatchIdentity { instance, batch: 0, first_record: 0, record_count: 1 };
+        let identity = BatchIdentity { instance, batch: 0, first_record: 0, record_count: 2 };
         let sealed = builder.seal(&identity, &mut Compressor::none(), &mut out).unwrap();
-        let mut records = RecordIter::new(&Header::decode(&sealed.header).unwrap(), &out);
-        check(Decoder::default().decode(&records.next().unwrap().unwrap()))
+        (Header::decode(&sealed.header).unwrap(), out)
+    }
+
+    fn decode<R>(value: &str, headers: &[(&str, &str)], check: impl Fn(Entry<'_>) -> R) -> R {
+        let (header, bytes) = batch(None, value, headers);
+        check(Decoder::default().decode(&RecordIter::new(&header, &bytes).next().unwrap().unwrap()))
+    }
+
+    #[test]
+    #[cfg(not(miri))]
+    fn a_record_is_validated_and_decoded_as_if_it_were_the_only_one() {
+        let usual = [
+            ("severity", "WARN"),
+            ("time_ns", "1798000000123456789"),
+            (TYPES_HEADER, "si"),
+            ("user", "ada"),
+            ("n", "1"),
+            (RESOURCE_NAME, "s"),
+            ("host.name", "web1"),
+        ];
+        let mut random = fastrand::Rng::with_seed(1);
+        let mut decoder = Decoder::default();
+        for round in 0..10_000 {
+            let mut headers = usual.to_vec();
+            let at = random.usize(..usual.len());
+            let other = random.usize(..usual.len());
+            match random.u8(..10) {
+                0 => headers.swap(at, other),
+                1 => headers.insert(at, usual[other]),
+                2 => headers[at].1 = usual[other].1,
+                3 => drop(headers.drain(at.min(other)..=at)),
+                _ => {}
+            }
+            let key = (random.u8(..10) == 0).then_some(b"key".as_slice());
+            let (header, mut bytes) = batch(key, "text", &headers);
+            if random.bool() {
+                let at = random.usize(bytes.len() / 2..bytes.len());
+                bytes[at] ^= 1 << random.u8(..8);
+            }
+
+            let mut records = RecordIter::new(&header, &bytes);
+            records.next_unvalidated().unwrap();
+            let valid = records.clone().next().unwrap().ok();
+            let expected = valid.map(|it| format!("{:?}", Decoder::default().decode(&it)));
+            let found = records.next_unvalidated().and_then(|it| decoder.validate_and_decode(&it));
+            assert_eq!(found.map(|it| format!("{it:?}")), expected, "round {round}");
+        }
+    }
+
+    #[test]
+    fn a_time_is_parsed_as_any_other_integer() {
+        for start in ["", "179800000012345678", "999999999999999999", "+79800000012345678"] {
+            for end in ["", "0", "9", "99", "/", ":"] {
+                let text = format!("{start}{end}");
+                assert_eq!(parse_nanos(text.as_bytes()), text.parse().ok(), "{text}");
+            }
+        }
     }
 
     #[test]

@@ -1,14 +1,17 @@
 //! The IDs under which records are stored as documents.
 
+use std::ops::Range;
+
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 
 use crate::batch;
 use crate::batch::RecordView;
-use crate::primitives::ids::InstanceId;
 
 /// The unique ID of a record: its instance ID and record number, in URL-safe base64.
 pub(crate) type Id = [u8; 32];
+
+const DIGITS: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
 
 /// Derives a unique ID for each record of a batch, as the records are read in order.
 ///
@@ -16,30 +19,43 @@ pub(crate) type Id = [u8; 32];
 /// an identity header, which gives the instance ID, the first record number and the run's length.
 #[derive(Clone, Default)]
 pub(crate) struct Ids {
-    /// The previous record's instance ID and record number, and the first record number past those
-    /// that the latest identity header covers. `None` at the start of the batch, or if the previous
-    /// record had no ID.
-    last: Option<(InstanceId, u64, u64)>,
+    instance: [u8; 16],
+    /// The numbers of the run's records after the previous one.
+    numbers: Range<u64>,
+    /// The ID that was last encoded in full.
+    previous: Id,
 }
 
 impl Ids {
     /// Returns the ID of `record`, which must be the next record of the batch. Returns `None` if
     /// the record is outside every range that a `logdrive.id` header describes, as when another
     /// Kafka producer wrote it.
+    #[inline(always)]
     pub(crate) fn next(&mut self, record: &RecordView<'_>) -> Option<Id> {
-        let following = self.last.map(|(instance, number, end)| (instance, number + 1, end));
-        self.last = match batch::identity(record) {
-            Some(of) => {
-                let end = of.first_record.saturating_add(of.record_count.into());
-                Some((of.instance, of.first_record, end))
-            }
-            None => following.filter(|(_, number, end)| number < end),
-        };
-        let (instance, number, _) = self.last?;
-        let (mut bytes, mut id) = ([0; 24], Id::default());
-        bytes[..16].copy_from_slice(&instance.0);
+        if let Some(run) = batch::identity(record) {
+            let end = run.first_record.saturating_add(run.record_count.into());
+            self.instance = run.instance.0;
+            self.numbers = run.first_record.saturating_add(1)..end;
+            return self.encode(run.first_record);
+        }
+
+        // Without a carry, only the last digit differs from that of the previous ID.
+        let number = self.numbers.next()?;
+        let digit = (number % 64) as usize;
+        if digit == 0 {
+            return self.encode(number);
+        }
+        let mut id = self.previous;
+        *id.last_mut()? = DIGITS[digit];
+        Some(id)
+    }
+
+    fn encode(&mut self, number: u64) -> Option<Id> {
+        let mut bytes = [0; 24];
+        bytes[..16].copy_from_slice(&self.instance);
         bytes[16..].copy_from_slice(&number.to_be_bytes());
-        URL_SAFE_NO_PAD.encode_slice(bytes, &mut id).ok().map(|_| id)
+        URL_SAFE_NO_PAD.encode_slice(bytes, &mut self.previous).ok()?;
+        Some(self.previous)
     }
 }
 
@@ -47,7 +63,7 @@ impl Ids {
 mod tests {
     use super::*;
     use crate::batch::{Builder, Compressor, Header, Record, RecordIter};
-    use crate::primitives::ids::BatchIdentity;
+    use crate::primitives::ids::{BatchIdentity, InstanceId};
     use crate::primitives::names::SEVERITY_HEADER;
     use std::collections::BTreeSet;
 
@@ -66,6 +82,16 @@ mod tests {
         let mut out = Vec::new();
         let sealed = builder.seal(&identity, &mut Compressor::none(), &mut out).unwrap();
         (Header::decode(&sealed.header).unwrap(), out)
+    }
+
+    #[test]
+    fn ids_carry_into_their_higher_digits() {
+        let (header, bytes) = sealed(200);
+        let mut ids = Ids::default();
+        for (number, record) in (41_u64..).zip(RecordIter::new(&header, &bytes)) {
+            let id = URL_SAFE_NO_PAD.decode(ids.next(&record.unwrap()).unwrap()).unwrap();
+            assert_eq!(id, [&[7; 16][..], &number.to_be_bytes()].concat());
+        }
     }
 
     #[test]

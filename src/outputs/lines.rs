@@ -42,8 +42,7 @@ impl Service for Lines {
     fn encode(&self, form: Form<'_>, part: &mut Part<'_>) -> Vec<u8> {
         let mut out = Vec::with_capacity(part.capacity());
         let (mut decoder, mut encoder) = (Decoder::default(), Encoder::new(form.style));
-        while let Some(record) = part.next(out.len()) {
-            let entry = decoder.decode(&record);
+        while let Some((_, entry)) = part.next(&mut decoder, out.len()) {
             encoder.write(&mut out, &entry);
             out.push(b'\n');
         }

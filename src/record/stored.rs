@@ -45,7 +45,7 @@
 
 use crate::primitives::names::TYPED_NAME;
 use crate::record::json;
-use crate::record::value::{Fields, FieldsBuf, Value};
+use crate::record::value::{Fields, FieldsBuf, Kind, Value};
 
 /// Appends the attributes `fields` to `out` with their values as strings, to be stored as Kafka
 /// headers. They are preceded by a header named `marker`, whose value has one letter per attribute
@@ -75,8 +75,15 @@ fn letter(value: Value<'_>) -> u8 {
 /// Converts the Kafka header `name`, with the value `text`, back into a typed attribute and appends
 /// it to `out`. `letter` is the type letter that `encode` stored for it. If `text` is not valid for
 /// that type, the attribute becomes a string.
-#[inline]
+#[inline(always)]
 pub(crate) fn decode(out: &mut FieldsBuf, letter: u8, name: &[u8], text: &[u8]) {
+    match letter {
+        b's' => out.push_encoded(name, Kind::String, text),
+        _ => decode_typed(out, letter, name, text),
+    }
+}
+
+fn decode_typed(out: &mut FieldsBuf, letter: u8, name: &[u8], text: &[u8]) {
     fn parse<T: std::str::FromStr>(text: &[u8]) -> Option<T> {
         str::from_utf8(text).ok()?.parse().ok()
     }

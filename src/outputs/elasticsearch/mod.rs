@@ -94,8 +94,7 @@ impl Service for Bulk {
         let (mut decoder, mut encoder) = (Decoder::default(), Encoder::new(style));
         let index = form.topic.to_ascii_lowercase();
         let (mut day, mut suffix) = (None, String::new());
-        while let Some(record) = part.next(out.len()) {
-            let entry = decoder.decode(&record);
+        while let Some((record, entry)) = part.next(&mut decoder, out.len()) {
             out.extend_from_slice(b"{\"create\":{\"_index\":\"");
             out.extend_from_slice(index.as_bytes());
             if self.date_chars > 0 && day != Some(entry.nanos / NANOS_PER_DAY) {

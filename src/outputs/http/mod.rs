@@ -346,7 +346,7 @@ mod tests {
         /// Writes each record's value, with each `!` 50 times.
         fn encode(&self, _form: Form<'_>, part: &mut Part<'_>) -> Vec<u8> {
             let mut out = Vec::new();
-            while let Some(record) = part.next(out.len()) {
+            while let Some((record, _)) = part.next(&mut Default::default(), out.len()) {
                 let text = str::from_utf8(record.value.unwrap()).unwrap();
                 out.extend(text.replace('!', &"!".repeat(50)).bytes());
             }

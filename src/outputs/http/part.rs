@@ -1,8 +1,10 @@
 //! The records of one batch that go into a request.
 
 use crate::batch::{Header, RecordIter, RecordView};
+use crate::outputs::decoder::Decoder;
 use crate::outputs::documents::Ids;
 use crate::outputs::session::Portion;
+use crate::record::Entry;
 
 /// Yields consecutive records of a batch until they run out, or the next one is unlikely to fit.
 #[derive(Clone)]
@@ -52,13 +54,22 @@ impl<'a> Part<'a> {
         self.room_bytes.min(2 * self.records.rest().len())
     }
 
-    /// Returns the next record. `encoded_bytes` is the size of those before it.
-    pub(crate) fn next(&mut self, encoded_bytes: usize) -> Option<RecordView<'a>> {
+    /// Returns the next record, as it is stored and as `decoder` reads it. `encoded_bytes` is the
+    /// size of those before it.
+    #[inline(always)]
+    pub(crate) fn next<'b>(
+        &mut self,
+        decoder: &'b mut Decoder,
+        encoded_bytes: usize,
+    ) -> Option<(RecordView<'a>, Entry<'b>)>
+    where
+        'a: 'b,
+    {
         if self.taken == self.records_max {
             return None;
         }
         let rest_bytes = self.records.rest().len();
-        let Some(Ok(record)) = self.records.next() else {
+        let Some(record) = self.records.next_unvalidated() else {
             self.is_malformed = true;
             return None;
         };
@@ -71,9 +82,14 @@ impl<'a> Part<'a> {
         if self.taken >= self.records_min && encoded_bytes + expected_bytes > self.room_bytes {
             return None;
         }
+
+        let Some(entry) = decoder.validate_and_decode(&record) else {
+            self.is_malformed = true;
+            return None;
+        };
         self.encoded_bytes = encoded_bytes;
         self.taken += 1;
-        Some(record)
+        Some((record, entry))
     }
 
     /// Whether the request may take the records that were taken, which have `encoded_bytes`.

@@ -1,6 +1,6 @@
 //! Encodes the attributes of a record or resource, sorted by the OTLP message that they belong to.
 
-use crate::outputs::otlp::placements::{Naming, Placement, PlacementCache, Step};
+use crate::outputs::otlp::placements::{Naming, Placement, PlacementCache, Step, TRACE_FLAGS};
 use crate::outputs::otlp::protobuf::{self, Number};
 use crate::outputs::otlp::relay;
 use crate::primitives::names::{HOST_NAME, INSTANCE_ID, PROCESS_ATTRIBUTES, WORKER_PLACEHOLDER};
@@ -121,8 +121,9 @@ impl Attributes {
             }
         }
         if field == OF_RECORD
+            && placements.has_trace_flags
             && self.trace_id.is_some()
-            && let Some(flags) = fields.get("trace_flags").and_then(trace_flags)
+            && let Some(flags) = fields.get(TRACE_FLAGS).and_then(trace_flags)
         {
             protobuf::put_fixed32(&mut self.encoded, 8, flags.into());
         }

@@ -58,8 +58,7 @@ impl Service for Logs {
         let mut request = Request::new(form.topic, form.style.aliases, part.capacity());
         request.set_source(form.source);
         let mut decoder = Decoder::default();
-        while let Some(record) = part.next(request.bytes()) {
-            let entry = decoder.decode(&record);
+        while let Some((record, entry)) = part.next(&mut decoder, request.bytes()) {
             // The text rules out other records more cheaply than the header does.
             let is_report = entry.text.starts_with(b"logdrive: ")
                 && records::header(&record, loss::HEADER_NAME.as_bytes()).is_some();

@@ -8,6 +8,8 @@ use crate::record::json::UniqueNames;
 use crate::record::shapes::Shapes;
 use crate::record::value::Fields;
 
+pub(super) const TRACE_FLAGS: &str = "trace_flags";
+
 /// Where an attribute goes in an OTLP request.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Placement {
@@ -45,6 +47,7 @@ pub(super) struct Placements {
     pub(super) naming: Naming,
     pub(super) has_id: bool,
     pub(super) has_instance: bool,
+    pub(super) has_trace_flags: bool,
 }
 
 /// Which attribute names are treated as aliases of OpenTelemetry's standard names, as `logger` is
@@ -106,7 +109,13 @@ impl Placements {
         });
         let has = |name| fields.get(name).is_some();
         let (has_id, has_instance) = (has(relay::ID_NAME), has(INSTANCE_ID));
-        Self { steps: steps.collect(), naming, has_id, has_instance }
+        Self {
+            steps: steps.collect(),
+            naming,
+            has_id,
+            has_instance,
+            has_trace_flags: has(TRACE_FLAGS),
+        }
     }
 }
 

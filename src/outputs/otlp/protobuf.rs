@@ -26,14 +26,26 @@ impl Open {
     /// Starts a nested message with the field number `field`. `expected` is an estimate of the
     /// message's length in bytes, and is written as a provisional length prefix. If the actual
     /// length needs a varint of a different size, `close` has to move the contents.
-    #[inline]
+    #[inline(always)]
     pub(super) fn new(out: &mut Vec<u8>, field: Number, expected: usize) -> Self {
         put_length(out, field, expected);
         Self { start: out.len(), length_bytes: varint_bytes(expected) }
     }
 
-    #[inline]
+    #[inline(always)]
     pub(super) fn close(self, out: &mut Vec<u8>) {
+        let length = out.len() - self.start;
+        match (&mut out[self.start - self.length_bytes..self.start], length) {
+            ([only], ..0x80) => *only = length as u8,
+            ([low, high], 0x80..0x4000) => {
+                *low = length as u8 | 0x80;
+                *high = (length >> 7) as u8;
+            }
+            _ => self.close_any(out),
+        }
+    }
+
+    fn close_any(self, out: &mut Vec<u8>) {
         let (head, mut length) = (self.start - self.length_bytes, out.len() - self.start);
         let start = head + varint_bytes(length);
         if start != self.start {
@@ -62,8 +74,9 @@ pub(super) fn put_varint(out: &mut Vec<u8>, field: Number, number: u64) {
 
 #[inline]
 pub(super) fn put_fixed64(out: &mut Vec<u8>, field: Number, number: u64) {
-    out.push(field << 3 | 1);
-    out.extend_from_slice(&number.to_le_bytes());
+    let mut bytes = [field << 3 | 1; 9];
+    bytes[1..].copy_from_slice(&number.to_le_bytes());
+    out.extend_from_slice(&bytes);
 }
 
 pub(super) fn put_fixed32(out: &mut Vec<u8>, field: Number, number: u32) {
@@ -71,19 +84,37 @@ pub(super) fn put_fixed32(out: &mut Vec<u8>, field: Number, number: u32) {
     out.extend_from_slice(&number.to_le_bytes());
 }
 
-#[inline]
+#[inline(always)]
 pub(super) fn put_bytes(out: &mut Vec<u8>, field: Number, bytes: &[u8]) {
     put_length(out, field, bytes.len());
     out.extend_from_slice(bytes);
 }
 
 /// Replaces invalid UTF-8 with U+FFFD: a strict server would reject the whole request.
-#[inline]
+#[inline(always)]
 pub(super) fn utf8(text: &[u8]) -> Cow<'_, [u8]> {
-    match text.is_ascii() || str::from_utf8(text).is_ok() {
+    match is_ascii(text) || str::from_utf8(text).is_ok() {
         true => text.into(),
         false => String::from_utf8_lossy(text).into_owned().into_bytes().into(),
     }
+}
+
+/// The standard function checks dozens of bytes at the end one by one.
+#[inline(always)]
+fn is_ascii(text: &[u8]) -> bool {
+    let Some(last) = text.last_chunk() else { return text.is_ascii() };
+    let mut bits = u64::from_ne_bytes(*last);
+    for word in text.as_chunks().0 {
+        bits |= u64::from_ne_bytes(*word);
+    }
+    bits & u64::from_ne_bytes([0x80; 8]) == 0
+}
+
+/// Appends an `AnyValue` with `text`, which must be UTF-8.
+#[inline(always)]
+pub(super) fn put_string(out: &mut Vec<u8>, field: Number, text: &[u8]) {
+    put_length(out, field, field_bytes(text.len()));
+    put_bytes(out, 1, text);
 }
 
 /// Appends an `AnyValue`. OTLP has no unsigned integers, so one above `i64::MAX` is a string.
@@ -109,6 +140,13 @@ pub(super) fn put_value(out: &mut Vec<u8>, field: Number, value: Value<'_>) {
 /// Appends a `KeyValue`. The key must be UTF-8.
 #[inline]
 pub(super) fn put_pair(out: &mut Vec<u8>, field: Number, key: &[u8], value: Value<'_>) {
+    if let Value::String(text) = value {
+        let text = utf8(text);
+        put_length(out, field, field_bytes(key.len()) + field_bytes(field_bytes(text.len())));
+        put_bytes(out, 1, key);
+        return put_string(out, 2, &text);
+    }
+
     let pair = Open::new(out, field, 4 + key.len() + expected_bytes(value));
     put_bytes(out, 1, key);
     put_value(out, 2, value);
@@ -144,16 +182,27 @@ fn expected_bytes(value: Value<'_>) -> usize {
     2 + value.with_encoded(<[u8]>::len)
 }
 
-#[inline]
+/// Returns the size of a field with `length` bytes of content.
+#[inline(always)]
+fn field_bytes(length: usize) -> usize {
+    1 + varint_bytes(length) + length
+}
+
+#[inline(always)]
 fn put_length(out: &mut Vec<u8>, field: Number, length: usize) {
     put_tagged(out, field << 3 | 2, length as u64);
 }
 
-#[inline]
-fn put_tagged(out: &mut Vec<u8>, tag: u8, mut number: u64) {
-    if number <= 0x7f {
-        return out.extend_from_slice(&[tag, number as u8]);
+#[inline(always)]
+fn put_tagged(out: &mut Vec<u8>, tag: u8, number: u64) {
+    match number {
+        ..0x80 => out.extend_from_slice(&[tag, number as u8]),
+        0x80..0x4000 => out.extend_from_slice(&[tag, number as u8 | 0x80, (number >> 7) as u8]),
+        _ => put_long(out, tag, number),
     }
+}
+
+fn put_long(out: &mut Vec<u8>, tag: u8, mut number: u64) {
     out.push(tag);
     while number > 0x7f {
         out.push(number as u8 | 0x80);

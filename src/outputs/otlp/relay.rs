@@ -94,6 +94,22 @@ pub(super) fn put_fields(out: &mut Vec<u8>, table: &Table, members: Fields<'_>) 
 
 /// Parses up to 32 hexadecimal digits.
 pub(super) fn parse_hex(digits: &[u8]) -> Option<u128> {
-    let add = |id: u128, digit: &u8| Some(id << 4 | u128::from(char::from(*digit).to_digit(16)?));
-    digits.iter().try_fold(0, add)
+    digits.iter().try_fold(0, |id: u128, digit| Some(id << 4 | u128::from(hex_digit(*digit)?)))
+}
+
+#[inline(always)]
+fn hex_digit(byte: u8) -> Option<u8> {
+    // A table saves the branch between digits and letters, which random IDs make unpredictable.
+    static VALUES: [Option<u8>; 256] = {
+        let mut values = [None; 256];
+        let mut value = 0;
+        while value < 16 {
+            let digit = b"0123456789abcdef"[value as usize];
+            values[digit as usize] = Some(value);
+            values[digit.to_ascii_uppercase() as usize] = Some(value);
+            value += 1;
+        }
+        values
+    };
+    VALUES[usize::from(byte)]
 }
