@@ -4,8 +4,8 @@
     LOGHUB=DIR python3 benches/wire/run.py --prefix PREFIX --binary LOGDRIVE [CASE...]
 
 Needs gcc, and Valgrind with its headers. cases.py has the cases and their budgets. A rule of
-rules.py is checked if both its cases have run. The client runs in simulated time, so its counts do
-not depend on the machine's load; that simulation needs x86-64.
+rules.py is checked if both its cases have run. A client of the Kafka protocol runs in simulated
+time, so its counts do not depend on the machine's load; that simulation needs x86-64.
 """
 
 import argparse
