@@ -81,7 +81,7 @@ CASES: dict[str, Case] = {
     "otlp": Otlp(lines=100_000, budget=Counts(wire_bytes=22)),
     "otlp-events": Export("events", 2000, 24_000, Counts(8400, wire_bytes=25)),
     "otlp-events-100": Export("events", 10, 1000, Counts(42_000, wire_bytes=68)),
-    "otlp-events-10": Export("events", 1, 100, Counts(305_000, wire_bytes=350)),
+    "otlp-events-10": Export("events", 1, 100, Counts(305_000, wire_bytes=342)),
     "otlp-lines": Export("lines", 2000, 24_000, Counts(5000, wire_bytes=23)),
     "otlp-lines-100": Export("lines", 10, 1000, Counts(33_000, wire_bytes=75)),
 }

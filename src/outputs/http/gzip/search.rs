@@ -52,10 +52,12 @@ impl Search {
         let end = self.input().len().min(start + BLOCK_BYTES_MAX);
         let padded = self.padded.as_slice();
         let input = &padded[..end];
+        // `find` reads ahead. With this much more, its last seed ends where the block does.
+        let searched = &padded[..=end + WORD_BYTES + STEP - SEED_BYTES];
 
         let mut done = start;
         while let Some((mut at, mut before)) =
-            find::<SEED_BYTES, STEP>(&mut self.table, input, done + STEP - 1)
+            find::<SEED_BYTES, STEP>(&mut self.table, searched, done + STEP - 1)
         {
             // The match must include its seed, or the same input would be searched again.
             let earliest = done.max(at.saturating_sub(MATCH_BYTES_MAX - SEED_BYTES));

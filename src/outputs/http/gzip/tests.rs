@@ -72,6 +72,11 @@ fn a_match_reaches_exactly_as_far_as_the_format_allows() {
 }
 
 #[test]
+fn the_last_bytes_are_searched_too() {
+    assert!(round_trip(b"abcdefabc", usize::MAX) < round_trip(b"abcdefghi", usize::MAX));
+}
+
+#[test]
 fn codes_are_complete_and_within_their_limit() {
     for used in 0..=19 {
         let mut counts = [0; 19];
