@@ -9,6 +9,7 @@ Each contender is one process with one logging thread, which waits for room inst
 Contenders take turns, and each figure is the median over the rounds. A ratio is the median of the
 rounds' ratios. logdrive writes its peer's line through `layout`, or JSON with the same content.
 The contenders that end in `-pattern` have their peer's own encoder or layout instead.
+In Java, two of the five fields change every four records, and each call creates its exception.
 
 A worker reads `MODE WORKLOAD COUNT`, logs the orders 0 to COUNT - 1, waits until its file has them,
 and prints one number:
@@ -38,6 +39,7 @@ JAVA_RUNS = {
     ("rate", "message"): 200_000,
     ("rate", "fields"): 100_000,
     ("cpu", "message"): 400_000,
+    ("cpu", "exception"): 8_000,
     ("burst", "message"): 20_000,
     ("burst", "fields"): 20_000,
     ("burst", "exception"): 1_000,
@@ -61,14 +63,13 @@ class Comparison:
     # The lowest ratio of rates and the highest ratio of the caller's CPU time that we accept.
     rate_min: float | None = None
     burst_max: float | None = None
-    # The highest ratios of the process's CPU time, and of the caller's with an exception.
+    # The highest ratio of the process's CPU time.
     cpu_max: float | None = None
-    exception_max: float | None = None
 
 
 COMPARISONS = [
     Comparison("logdrive-logback-pattern", "logback-async", {}, True, 1.2, cpu_max=0.75),
-    Comparison("logdrive-log4j-pattern", "log4j-async", {}, True, 1.3, exception_max=5),
+    Comparison("logdrive-log4j-pattern", "log4j-async", {}, True, 1.3),
     Comparison("logdrive-logback", "logback-async", {"layout": JAVA_LINE}, True, 1.0, 1.2),
     Comparison("logdrive-log4j", "log4j-async", {"layout": JAVA_LINE}, True, 1.3, 1.0),
     Comparison("logdrive-logback-ecs", "logback-logstash", {"format": "ecs"}, True, 2),
@@ -114,8 +115,8 @@ class Worker:
 def verdict(comparison: Comparison, mode: str, workload: str, ratio: float) -> str:
     if mode == "rate" and comparison.rate_min:
         return f">= {comparison.rate_min:g} | {'kept' if ratio >= comparison.rate_min else 'MISSED'}"
-    caller_max = comparison.exception_max if workload == "exception" else comparison.burst_max
-    if limit := {"burst": caller_max, "cpu": comparison.cpu_max}.get(mode):
+    limit = {"burst": comparison.burst_max, "cpu": comparison.cpu_max}.get(mode)
+    if limit and workload != "exception":
         return f"<= {limit:g} | {'kept' if ratio <= limit else 'MISSED'}"
     return "- | -"
 

@@ -12,7 +12,9 @@ import java.nio.file.Files;
 import java.nio.file.Path;
 import java.time.Duration;
 import java.util.Arrays;
+import java.util.HexFormat;
 import java.util.Map;
+import java.util.Random;
 import java.util.concurrent.locks.LockSupport;
 import org.apache.logging.log4j.LogManager;
 import org.apache.logging.log4j.ThreadContext;
@@ -26,8 +28,11 @@ public final class FileWorker {
   private static final String TOOK = "order {} of {} took {} ms";
   private static final String FAILED = "order {} of {} failed";
   private static final String[] USERS = {"ada", "grace", "edsger", "barbara"};
-  private static final Map<String, String> FIELDS =
-      Map.of("trace", "4bf92f3577b34da6a3ce929d0e0e4736", "span", "00f067aa0ba902b7", "tenant", "acme", "route", "/orders", "zone", "eu-1");
+  private static final Map<String, String> CONSTANT_FIELDS = Map.of("tenant", "acme", "route", "/orders", "zone", "eu-1");
+  private static final int REQUESTS = 4096;
+  private static final int CALLS_PER_REQUEST = 4;
+  private static final String[] TRACES = randomIds(16);
+  private static final String[] SPANS = randomIds(8);
   private static final String PATTERN = "%d{yyyy-MM-dd HH:mm:ss,SSS} %p [%t] %c %m %X%n%ex";
   private static final Duration PATIENCE = Duration.ofMinutes(1);
   private static final int BURST_CALLS = 2000;
@@ -43,6 +48,8 @@ public final class FileWorker {
     void info(String text);
 
     void setContext(Map<String, String> fields);
+
+    void setField(String name, String value);
 
     void flush() throws IOException;
   }
@@ -91,6 +98,11 @@ public final class FileWorker {
     }
 
     @Override
+    public void setField(String name, String value) {
+      MDC.put(name, value);
+    }
+
+    @Override
     public void flush() throws IOException {
       if (appender instanceof io.logdrive.logback.LogdriveAppender ours) {
         ours.client().flush(PATIENCE);
@@ -112,7 +124,6 @@ public final class FileWorker {
         System.setProperty("log4j2.contextSelector", "org.apache.logging.log4j.core.async.AsyncLoggerContextSelector");
       }
       System.setProperty("log4j2.enableThreadlocals", "true");
-      System.setProperty("log4j2.garbagefreeThreadContextMap", "true");
       String loggers = "<Loggers><Root level='info' includeLocation='false'><AppenderRef ref='out'/></Root></Loggers>";
       configure("log4j2.configurationFile", file, "<Configuration><Appenders>" + out + "</Appenders>" + loggers + "</Configuration>");
       log = LogManager.getLogger(LOGGER);
@@ -140,6 +151,11 @@ public final class FileWorker {
       ThreadContext.putAll(fields);
     }
 
+    @Override
+    public void setField(String name, String value) {
+      ThreadContext.put(name, value);
+    }
+
     /** The async logger flushes its file whenever its queue is empty. */
     @Override
     public void flush() {
@@ -153,9 +169,9 @@ public final class FileWorker {
   private final Path file;
   /** Boxed beforehand, so that the calls allocate only what the logger does. */
   private Long[] orders;
-  /** Null unless the workload has exceptions. Each is logged once, because Logback caches its text. */
-  private Throwable[] failures;
 
+  private boolean hasFields;
+  private boolean hasExceptions;
   private int marks;
 
   private FileWorker(Framework framework, Path file) {
@@ -167,16 +183,33 @@ public final class FileWorker {
     System.setProperty(property, Files.writeString(Path.of(file + ".xml"), xml).toString());
   }
 
+  private static String[] randomIds(int bytes) {
+    Random random = new Random(bytes);
+    byte[] id = new byte[bytes];
+    String[] ids = new String[REQUESTS];
+    for (int at = 0; at < ids.length; at++) {
+      random.nextBytes(id);
+      ids[at] = HexFormat.of().formatHex(id);
+    }
+    return ids;
+  }
+
   private static Throwable failure(int depth) {
     return depth > 0 ? failure(depth - 1) : new IllegalStateException("no payment", new IOException("connection reset"));
   }
 
   private void log(int from, int to) {
     for (int at = from; at < to; at++) {
-      if (failures == null) {
-        framework.info(orders[at], USERS[at & 3], at & 127);
+      if (hasFields && at % CALLS_PER_REQUEST == 0) {
+        int request = at / CALLS_PER_REQUEST % REQUESTS;
+        framework.setField("trace", TRACES[request]);
+        framework.setField("span", SPANS[request]);
+      }
+
+      if (hasExceptions) {
+        framework.error(orders[at], USERS[at & 3], failure(EXCEPTION_DEPTH));
       } else {
-        framework.error(orders[at], USERS[at & 3], failures[at]);
+        framework.info(orders[at], USERS[at & 3], at & 127);
       }
     }
   }
@@ -221,7 +254,7 @@ public final class FileWorker {
   }
 
   private double burst() throws IOException {
-    int calls = failures == null ? BURST_CALLS : EXCEPTION_BURST_CALLS;
+    int calls = hasExceptions ? EXCEPTION_BURST_CALLS : BURST_CALLS;
     double[] times = new double[orders.length / calls];
     for (int burst = 0; burst < times.length; burst++) {
       long start = ManagementFactory.getThreadMXBean().getCurrentThreadCpuTime();
@@ -250,11 +283,9 @@ public final class FileWorker {
   private double run(String mode, String workload, int count) throws IOException {
     orders = new Long[count];
     Arrays.setAll(orders, Long::valueOf);
-    failures = workload.equals("exception") ? new Throwable[count] : null;
-    if (failures != null) {
-      Arrays.setAll(failures, at -> failure(EXCEPTION_DEPTH));
-    }
-    framework.setContext(workload.equals("fields") ? FIELDS : Map.of());
+    hasFields = workload.equals("fields");
+    hasExceptions = workload.equals("exception");
+    framework.setContext(hasFields ? CONSTANT_FIELDS : Map.of());
     return switch (mode) {
       case "rate" -> rate();
       case "cpu" -> cpu();
