@@ -172,6 +172,14 @@ cpp-loggers)
     # The newest supported versions. Debian 12 has no Quill, and its Abseil predates absl/log.
     conda_install spdlog=1.17.0 glog=0.7.1 libabseil=20260526.0 quill=7.3.0
     ;;
+cpp-senders) conda_install spdlog=1.17.0 librdkafka=2.14.1 libopentelemetry-cpp=1.27.0 ;;
+java-senders)
+    maven_copy ch.qos.logback:logback-classic:1.5.18 net.logstash.logback:logstash-logback-encoder:8.1 \
+        org.apache.logging.log4j:log4j-{core,layout-template-json}:2.25.4 com.lmax:disruptor:4.0.0 \
+        org.apache.kafka:kafka-clients:4.1.0 com.github.danielwegener:logback-kafka-appender:0.2.0-RC2 \
+        io.opentelemetry:opentelemetry-{sdk-extension-autoconfigure,exporter-otlp}:1.68.0 \
+        io.opentelemetry.instrumentation:opentelemetry-logback-appender-1.0:2.34.0-alpha
+    ;;
 # The compilers that bindings/c/README.md names.
 gcc-oldest) conda_install gxx_impl_linux-64=8.5.0 ;;
 gcc-newest) conda_install gxx_impl_linux-64=16.2.0 ;;

@@ -1,0 +1,113 @@
+"""Who is compared, and with which settings."""
+
+import dataclasses
+import re
+import zlib
+
+from workload import FULL_RATE_RECORDS
+
+# logdrive's codec, linger, batch size and idempotence.
+JAVA_PRODUCER = {
+    "compression.type": "lz4",
+    "linger.ms": "100",
+    "batch.size": "262144",
+    "enable.idempotence": "true",
+}
+LIBRDKAFKA = {
+    **JAVA_PRODUCER,
+    # By default it changes partitions after 10 ms, which would split each batch.
+    "sticky.partitioning.linger.ms": "200",
+    "queue.buffering.max.messages": str(FULL_RATE_RECORDS),
+}
+# The SDKs cannot wait for room, so their queue must hold a whole run.
+OTEL_BATCHES = {
+    "OTEL_BLRP_SCHEDULE_DELAY": "100",
+    "OTEL_BLRP_MAX_EXPORT_BATCH_SIZE": "2048",
+    "OTEL_BLRP_MAX_QUEUE_SIZE": str(FULL_RATE_RECORDS),
+}
+OTEL_GZIP = {**OTEL_BATCHES, "OTEL_EXPORTER_OTLP_COMPRESSION": "gzip"}
+
+
+@dataclasses.dataclass(frozen=True)
+class Sender:
+    label: str
+    # What the service attaches to its logger.
+    output: str
+    # A Kafka producer's properties, or OpenTelemetry's environment variables.
+    settings: dict[str, str] = dataclasses.field(default_factory=dict)
+    # The one mode that it takes part in, if not in both.
+    only: str | None = None
+
+
+@dataclasses.dataclass(frozen=True)
+class Contender:
+    framework: str
+    protocol: str
+    sender: Sender
+
+    @property
+    def route(self) -> str:
+        return f"{self.framework} to {self.protocol}"
+
+    @property
+    def name(self) -> str:
+        """Names its files, as in `spdlog-to-kafka-librdkafka-defaults`."""
+        words = re.findall(r"[a-z0-9]+", f"{self.route} {self.sender.label}".lower())
+        return "-".join(words)
+
+    @property
+    def topic(self) -> str:
+        """Has the same length for all contenders, because requests carry it."""
+        return f"shop-{zlib.crc32(self.name.encode()):08x}"
+
+
+LOGDRIVE = Sender("logdrive", "logdrive")
+ACCELERATED = Sender("logdrive, `accelerate()`", "accelerated", only="cost")
+OTEL = Sender("OpenTelemetry", "otel", OTEL_GZIP, only="cost")
+OTEL_DEFAULTS = Sender("OpenTelemetry, defaults", "otel")
+
+ROUTES = {
+    ("spdlog", "Kafka"): [
+        LOGDRIVE,
+        Sender("librdkafka", "kafka", LIBRDKAFKA, only="cost"),
+        Sender("librdkafka, defaults", "kafka"),
+        Sender("rsyslog, flushed file", "flushed-file", LIBRDKAFKA),
+        Sender("rsyslog, buffered file", "buffered-file", LIBRDKAFKA),
+    ],
+    ("Logback", "Kafka"): [
+        LOGDRIVE,
+        Sender("Kafka appender", "kafka", JAVA_PRODUCER, only="cost"),
+        Sender("Kafka appender, defaults", "kafka"),
+        Sender("Kafka appender, `max.block.ms=0`", "kafka", {"max.block.ms": "0"}, only="outage"),
+        Sender("Kafka appender, `neverBlock`", "queued-kafka", only="outage"),
+    ],
+    ("Log4j", "Kafka"): [
+        LOGDRIVE,
+        Sender("Kafka appender", "kafka", JAVA_PRODUCER, only="cost"),
+        Sender("Kafka appender, defaults", "synchronous-kafka"),
+        Sender("Kafka appender, async logger", "queued-kafka", only="outage"),
+    ],
+    ("Python", "Kafka"): [
+        LOGDRIVE,
+        ACCELERATED,
+        Sender("confluent-kafka", "kafka", LIBRDKAFKA, only="cost"),
+        Sender("confluent-kafka, defaults", "kafka"),
+    ],
+    ("spdlog", "OTLP"): [
+        LOGDRIVE,
+        # conda-forge builds the C++ SDK without gzip.
+        Sender("OpenTelemetry, no gzip", "otel", OTEL_BATCHES, only="cost"),
+        OTEL_DEFAULTS,
+    ],
+    ("Logback", "OTLP"): [LOGDRIVE, OTEL, OTEL_DEFAULTS],
+    ("Python", "OTLP"): [LOGDRIVE, ACCELERATED, OTEL, OTEL_DEFAULTS],
+}
+
+
+def contenders_of(mode: str) -> list[Contender]:
+    return [
+        Contender(framework, protocol, sender)
+        for (framework, protocol), senders in ROUTES.items()
+        for sender in senders
+        if sender.only in (None, mode)
+    ]

@@ -1,0 +1,102 @@
+"""Delivery to Kafka and OTLP from C++, Java and Python: logdrive against each language's usual way.
+
+    for peer in python kafka-4 cpp-senders java-senders rsyslog-daemon rsyslog-kafka; do
+        tests/peers/setup.sh $peer
+    done
+    LOGHUB=DIR target/peers/python/bin/python benches/delivery/run.py cost \\
+        --prefix PREFIX --jar JAR --python VENV/bin/python
+
+It also needs g++, JDK 17 and Go. Python's peers run in this interpreter, so make VENV from the same
+Python. cost.py and outage.py describe the two modes, and contenders.py has the peers' settings.
+
+Each figure is saved at once. The tables show all that are saved, so `--only` can repeat some rows.
+A wake-up costs less beside other processes, so repeat a peer's costs together with logdrive's, as
+in `--only log4j-to-kafka`.
+"""
+
+import argparse
+import os
+import re
+import sys
+import tempfile
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+sys.path.append(str(Path(__file__).resolve().parents[1] / "network"))
+
+import cost
+import outage
+from contenders import Contender, contenders_of
+from destinations import Servers
+from driver import Driver
+from fleet import Fleet
+from programs import Programs
+from results import Results
+from rig import ROOT, Rig
+from tables import cost_tables, outage_table
+from workload import write_corpus
+
+
+def arguments() -> argparse.Namespace:
+    parser = argparse.ArgumentParser(
+        description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
+    )
+    parser.add_argument("mode", choices=["cost", "outage"])
+    parser.add_argument("--prefix", type=Path, required=True, help="where the C library is")
+    parser.add_argument("--jar", type=Path, required=True, help="logdrive's jar")
+    parser.add_argument("--python", type=Path, required=True, help="an interpreter with logdrive")
+    parser.add_argument("--results", type=Path, default=ROOT / "target/delivery")
+    parser.add_argument("--only", default="", help="a regex for names like log4j-to-kafka-logdrive")
+    parser.add_argument("--rounds", type=int, default=3)
+    parser.add_argument("--quiet-seconds", type=float, default=10, help="at 10 and 100 records/s")
+    parser.add_argument("--busy-seconds", type=float, default=2, help="at the higher rates")
+    parser.add_argument("--outage-seconds", type=float, default=150)
+    return parser.parse_args()
+
+
+def measure(options: argparse.Namespace, contenders: list[Contender], results: Results) -> list[str]:
+    """Returns the names of the contenders that failed."""
+    loghub = Path(os.environ["LOGHUB"])
+    with Rig([], loghub) as rig:
+        corpus = rig.dir / "lines"
+        write_corpus(loghub, corpus)
+        memory = Path(rig.enter_context(tempfile.TemporaryDirectory(dir="/dev/shm")))
+        programs = Programs(options.prefix, options.jar, options.python, corpus, rig.dir, memory)
+        with ThreadPoolExecutor() as pool:
+            build = pool.submit(programs.build, {one.framework for one in contenders})
+            servers = Servers(rig, contenders)
+            build.result()
+
+        drivers = []
+        for contender in contenders:
+            results.discard(contender)
+            errors = results.file(contender).with_suffix(".stderr")
+            errors.write_text("")
+            driver = Driver(contender, programs, servers.destinations[contender.topic], errors)
+            rig.callback(driver.close)
+            drivers.append(driver)
+
+        fleet = Fleet(drivers, results)
+        fleet.together("starting", Driver.start)
+        if options.mode == "cost":
+            cost.measure(fleet, options.rounds, options.quiet_seconds, options.busy_seconds)
+        else:
+            outage.measure(fleet, servers, options.outage_seconds)
+        return fleet.failed
+
+
+def main() -> None:
+    options = arguments()
+    contenders = [one for one in contenders_of(options.mode) if re.search(options.only, one.name)]
+    if not contenders:
+        sys.exit(f"no contender matches {options.only!r}")
+
+    results = Results(options.results / options.mode)
+    failed = measure(options, contenders, results)
+    print(cost_tables(results) if options.mode == "cost" else outage_table(results))
+    if failed:
+        sys.exit(f"{', '.join(failed)} failed; repeat them with --only")
+
+
+if __name__ == "__main__":
+    main()
