@@ -4,45 +4,36 @@
 With --check, it fails instead if the chart is out of date.
 """
 
+import re
 import sys
 from html import escape
 from pathlib import Path
 
 DOCS = Path(__file__).resolve().parents[1] / "docs"
-ACCELERATED = "With `accelerate()` or `logdrive.basicConfig`"
+# The first heading of the table that is drawn.
+TABLE = "CPU per record, µs"
+RATES = ["10/s", "100/s", "10,000/s", "Full rate"]
 
-# Each bar is logdrive's cost divided by the alternative's. A group has its title and its bars, and a
-# bar has its label, the first cells of its row in the page, and its column.
+# A group has its title and its rows, and a row has its label and its first two cells in the table.
 GROUPS = [
-    ("C++ against Quill", [
-        ("Time of a call at 100,000 calls/s, median", ["C++, a named logger"], "Warm"),
-        ("The slowest 0.1% of those calls", ["C++, a named logger"], "p99.9"),
-        ("CPU per line to a file, at full rate", ["The usual load, to a file"], "Client CPU, ns"),
+    ("To Kafka", [
+        ("spdlog, against a sink on librdkafka", "spdlog to Kafka", "librdkafka"),
+        ("spdlog, against a file and rsyslog", "spdlog to Kafka", "rsyslog, flushed file"),
+        ("Logback, against its Kafka appender", "Logback to Kafka", "Kafka appender"),
+        ("Log4j, against its Kafka appender", "Log4j to Kafka", "Kafka appender"),
+        ("Python, against confluent-kafka", "Python to Kafka", "confluent-kafka"),
     ]),
-    ("Python logging to a file, against FileHandler", [
-        ("CPU per line at full rate, with accelerate()", [ACCELERATED], "Full rate"),
-        ("CPU per line at full rate, without it", ["Without"], "Full rate"),
-        ("CPU per line at 10 lines/s, with accelerate()", [ACCELERATED], "10 lines/s"),
-        ("CPU per line at 10 lines/s, without it", ["Without"], "10 lines/s"),
-    ]),
-    ("Java to a file, at full rate", [
-        ("Time per line, against Logback's AsyncAppender", ["Logback / buffered `AsyncAppender`"],
-         "Rate"),
-        ("Time per line, against Log4j's async logger", ["Log4j / async logger"], "Rate"),
-        ("The caller's CPU, against the same", ["Log4j / async logger"], "Caller"),
-    ]),
-    ("C into Kafka with keys, against franz-go", [
-        ("Client CPU at full rate, 64 partitions", ["Keyed, 64 partitions"], "Ratio"),
-        ("Broker CPU at full rate, 64 partitions", ["Keyed, 64 partitions"], "Broker CPU, µs"),
-        ("Client CPU at 10,000 records/s, 1,000 partitions", ["The same at `rate=10000`"], "Ratio"),
-    ]),
-    ("spdlog into Kafka, against a file and rsyslog", [
-        ("CPU per line at 10,000 lines/s", ["spdlog", "10,000", "rsyslog"], "Ratio"),
-        ("CPU per line at 10 lines/s", ["spdlog", "10", "rsyslog"], "Ratio"),
+    ("To OTLP, against OpenTelemetry", [
+        ("spdlog (only logdrive compresses)", "spdlog to OTLP", "OpenTelemetry, no gzip"),
+        ("Logback", "Logback to OTLP", "OpenTelemetry"),
+        ("Python", "Python to OTLP", "OpenTelemetry"),
     ]),
 ]
-WIDTH, ROW, LEFT, BAR_MAX = 800, 22, 390, 390
+WIDTH, TOP, ROW, LEFT, COLUMN = 860, 76, 24, 284, 142
+# A column has the figure, and then its bar.
+FIGURE, BAR_MAX = 36, 96
 BETTER, WORSE = "#1f6fb2", "#d9730d"
+BOLD = ' font-weight="bold"'
 
 
 def rows(page: str) -> list[dict[str, str]]:
@@ -58,44 +49,56 @@ def rows(page: str) -> list[dict[str, str]]:
     return found
 
 
-def cost(results: list[dict[str, str]], start: list[str], column: str) -> float:
-    [cell] = [row[column] for row in results if list(row.values())[: len(start)] == start]
-    ours, _, theirs = cell.replace(",", "").partition(" / ")
-    ratio = float(ours) / float(theirs or 1)
-    return 1 / ratio if column == "Rate" else ratio
+def ratios(results: list[dict[str, str]], route: str, sender: str) -> list[float]:
+    """Returns the figure in brackets at each rate."""
+    [row] = [row for row in results if row.get(TABLE) == route and row["Sender"] == sender]
+    found = []
+    for rate in RATES:
+        ratio = re.search(r"\(([\d.]+)\)", row[rate])
+        if not ratio:
+            sys.exit(f"docs/performance.md has no ratio for {route}, {sender}, {rate}")
+        found.append(float(ratio[1]))
+    return found
 
 
 def text(x: float, y: float, content: str, style: str = "") -> str:
     return f'<text x="{x:.0f}" y="{y:.0f}"{style}>{escape(content, quote=False)}</text>'
 
 
+def bar(x: int, y: int, ratio: float, unit: int) -> list[str]:
+    color = BETTER if ratio < 1 else WORSE
+    start = x + FIGURE
+    return [
+        text(x, y, f"{ratio:.2f}"),
+        f'<rect x="{start}" y="{y - 13}" width="{ratio * unit:.0f}" height="16" fill="{color}"/>',
+        f'<path d="M{start + unit} {y - 17}v{ROW}" stroke="#222" stroke-dasharray="3 3"/>',
+    ]
+
+
 def chart(results: list[dict[str, str]]) -> str:
-    bold, y, shapes = ' font-weight="bold"', 52, []
-    costs = [cost(results, start, column) for _, bars in GROUPS for _, start, column in bars]
-    unit = round(BAR_MAX / max(1, *costs))
-    for title, bars in GROUPS:
-        y += ROW + 6
-        shapes.append(text(12, y, title, bold))
-        for label, start, column in bars:
+    highest = [max(ratios(results, route, sender)) for _, group in GROUPS for _, route, sender in group]
+    unit = int(BAR_MAX / max(1, *highest))
+    shapes = [text(LEFT + at * COLUMN, TOP, rate, BOLD) for at, rate in enumerate(RATES)]
+
+    y = TOP
+    for title, group in GROUPS:
+        shapes.append(text(12, y, title, BOLD))
+        for label, route, sender in group:
             y += ROW
-            value = cost(results, start, column)
-            shapes += [
-                text(28, y, label),
-                f'<rect x="{LEFT}" y="{y - 13}" width="{value * unit:.0f}" height="16" '
-                f'fill="{BETTER if value < 1 else WORSE}"/>',
-                text(LEFT + 6, y, f"{value:.2f}", ' fill="white"' + bold),
-            ]
-    height, level = y + 18, LEFT + unit
+            shapes.append(text(28, y, label))
+            for at, ratio in enumerate(ratios(results, route, sender)):
+                shapes += bar(LEFT + at * COLUMN, y, ratio, unit)
+        y += ROW + 8
+
+    height = y - 14
     return "\n".join([
         f'<svg xmlns="http://www.w3.org/2000/svg" width="{WIDTH}" height="{height}" '
         f'viewBox="0 0 {WIDTH} {height}" font-family="sans-serif" font-size="13" fill="#222">',
         "<!-- Generated by benches/chart.py. -->",
         f'<rect width="{WIDTH}" height="{height}" fill="white"/>',
-        text(12, 26, "logdrive's cost relative to the alternative", bold + ' font-size="16"'),
-        text(12, 46, "Shorter is better. Measured on two cores."),
+        text(12, 26, "logdrive's CPU time to deliver a record, relative to the alternative", BOLD + ' font-size="16"'),
+        text(12, 46, "Shorter is better, and the dashed line is the alternative. Both batch for 100 ms."),
         *shapes,
-        f'<path d="M{level} 66V{height - 8}" stroke="#222" stroke-dasharray="4 3"/>',
-        text(level, 58, "The alternative = 1", ' text-anchor="middle"'),
         "</svg>\n",
     ])
 
