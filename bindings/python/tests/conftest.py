@@ -18,6 +18,7 @@ import subprocess
 import sys
 import tempfile
 import textwrap
+import threading
 import time
 from collections.abc import Callable, Iterator
 
@@ -49,10 +50,16 @@ def assert_limit(is_met: bool, measured: str) -> None:
 def closing_threads() -> set[str]:
     """The IDs of the threads that deliver what closed handlers have left."""
     found = set()
+    own_name = pathlib.Path("/proc/thread-self/comm").read_text()
+    python_threads = {thread.native_id for thread in threading.enumerate()} | {threading.get_native_id()}
     for task in pathlib.Path("/proc/self/task").iterdir():
         # A thread can end after the listing.
         with contextlib.suppress(FileNotFoundError, ProcessLookupError):
-            if (task / "comm").read_text() == "logdrive-close\n":
+            # A new thread has its creator's name until it has run, and does not sleep before that.
+            sleeps = "State:\tS" in (task / "status").read_text()
+            name = (task / "comm").read_text()
+            may_be_new = not sleeps and name == own_name and int(task.name) not in python_threads
+            if may_be_new or name == "logdrive-close\n":
                 found.add(task.name)
     return found
 

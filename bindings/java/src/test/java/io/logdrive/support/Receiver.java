@@ -95,13 +95,19 @@ public final class Receiver implements AutoCloseable {
 
   /** On a busy machine, stopping an appender leaves its backlog to a background thread. */
   public static void awaitClosers() {
-    Program.await("clients are closed", () -> !hasNativeThread("logdrive-close"));
+    Program.await("clients are closed", () -> !mayHaveCloser());
   }
 
-  private static boolean hasNativeThread(String name) {
+  private static boolean mayHaveCloser() {
+    Path self = Path.of("/proc/thread-self");
     for (File task : new File("/proc/self/task").listFiles()) {
       try {
-        if (Files.readString(task.toPath().resolve("comm")).strip().equals(name)) {
+        // A new thread has its creator's name until it has run, and does not sleep before that.
+        boolean sleeps = Files.readString(task.toPath().resolve("status")).contains("State:\tS");
+        String name = nameOf(task.toPath());
+        boolean isOther = !Files.readSymbolicLink(self).endsWith(task.getName());
+        boolean mayBeNew = isOther && !sleeps && name.equals(nameOf(self));
+        if (mayBeNew || name.equals("logdrive-close")) {
           return true;
         }
       } catch (IOException ended) {
@@ -109,6 +115,10 @@ public final class Receiver implements AutoCloseable {
       }
     }
     return false;
+  }
+
+  private static String nameOf(Path task) throws IOException {
+    return Files.readString(task.resolve("comm")).strip();
   }
 
   /** Apart from other tests' slots. */
