@@ -278,7 +278,7 @@ impl Client {
         start: Start,
         stream: Option<&str>,
     ) -> Result<SharedHandle, Error> {
-        SharedHandle::take(config, start, stream)
+        SharedHandle::take(&config.for_adapter(), start, stream)
     }
 
     /// Creates the files of a client that was opened lazily, and starts recovering the records of

@@ -19,8 +19,9 @@
 //! * `file.mode`: Inherited by a file, unless set.
 //! * The topic, `layout`, `rotate.*`, and options for protocols, connections and credentials: Never
 //!   inherited. Further streams keep their topics everywhere.
-//! * `name`, `ring.*`, `record.*`, `recorder`, `template`, `console`, `spool.sigbus_guard`, and
-//!   options for exit, warnings and live control: Apply to all, and cannot be set for one.
+//! * `name`, `ring.*`, `record.*`, `recorder`, `template`, `console`, `poll.wake`,
+//!   `spool.sigbus_guard`, and options for exit, warnings and live control: Apply to all, and
+//!   cannot be set for one.
 //!
 //! If one destination has a typed format, adapters capture types, locations and trace IDs for all,
 //! and text formats show them as attributes.
@@ -56,7 +57,7 @@ pub(super) fn is_client_wide(spec: &OptionSpec) -> bool {
     match spec.group {
         "Client" => !matches!(spec.name, "topic" | "level"),
         "Ring" => true,
-        _ => matches!(spec.name, "template" | "console" | "spool.sigbus_guard"),
+        _ => matches!(spec.name, "template" | "console" | "poll.wake" | "spool.sigbus_guard"),
     }
 }
 

@@ -4,14 +4,6 @@
 //! because loom's cannot be placed there.
 
 #[cfg(loom)]
-pub(crate) use loom::sync::atomic::AtomicU32;
-#[cfg(loom)]
-pub(crate) use loom::sync::atomic::AtomicU64;
-#[cfg(loom)]
-pub(crate) use loom::sync::atomic::Ordering;
+pub(crate) use loom::sync::atomic::{AtomicU32, AtomicU64, Ordering, fence};
 #[cfg(not(loom))]
-pub(crate) use std::sync::atomic::AtomicU32;
-#[cfg(not(loom))]
-pub(crate) use std::sync::atomic::AtomicU64;
-#[cfg(not(loom))]
-pub(crate) use std::sync::atomic::Ordering;
+pub(crate) use std::sync::atomic::{AtomicU32, AtomicU64, Ordering, fence};

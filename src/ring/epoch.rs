@@ -1,8 +1,9 @@
 //! The process's *epoch*: one word that changes with every rare event that concerns log calls.
 //!
-//! A close, a replaced arena, backpressure and a change of levels each advance it. A fork resets
-//! it, because it is in the page that the kernel wipes in a child. A log call that finds the epoch
-//! unchanged since its thread last checked those conditions need not check them again.
+//! A close, a replaced arena, backpressure, and a change of levels or of an arena's alarm each
+//! advance it. A fork resets it, because it is in the page that the kernel wipes in a child. A log
+//! call that finds the epoch unchanged since its thread last checked those conditions need not
+//! check them again.
 //!
 //! Invariant: an event changes its state first and advances the epoch second, and a thread reads
 //! the epoch first and the state second. A thread that holds the latest epoch has thus seen the

@@ -58,7 +58,7 @@ pub(crate) enum FailureCause {
 }
 
 /// The latest failure of one server.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ServerFailure {
     pub address: String,
     pub cause: FailureCause,
@@ -73,7 +73,7 @@ impl fmt::Display for ServerFailure {
 
 /// What the sender publishes beside [`SenderStats`](crate::stats::SenderStats), to which no field
 /// can be added.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Delivery {
     /// The condition of each server, by its address in the statistics.
     pub servers: BTreeMap<String, Condition>,

@@ -393,7 +393,7 @@ pub(crate) enum Notice {
 }
 
 /// A client's statistics and the problems that they show.
-#[derive(Debug, Default)]
+#[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Health {
     pub stats: Snapshot,
     pub losses: Losses,

@@ -216,7 +216,7 @@ pub const SECTIONS: &[Section] = &[
         common: &["codec", "linger"],
         tuning: &[
             "codec.level", "workers", "batch.bytes", "batch.bytes_max", "batch.records_max",
-            "poll.busy", "poll.idle",
+            "poll.busy", "poll.idle", "poll.wake",
         ],
     },
     Section {

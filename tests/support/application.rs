@@ -195,7 +195,10 @@ pub fn run() {
     let path = std::env::var_os(COUNTERS).unwrap();
     let counters = SharedCounters::open(Path::new(&path));
     count_panics(SharedCounters::open(Path::new(&path)));
-    let config = Config::from_url(&std::env::var(URL).unwrap()).unwrap();
+    let mut config = Config::from_url(&std::env::var(URL).unwrap()).unwrap();
+    if let Some(value) = crate::support::test_env::poll_wake() {
+        config.set("poll.wake", &value).unwrap();
+    }
     let client = Client::start(&config).unwrap();
     std::thread::scope(|scope| {
         for thread in 0..THREADS {

@@ -91,7 +91,8 @@ impl TestEnv {
         let quick = format!("ring.dir={ring}&backoff.min=5ms&backoff.max=200ms");
         // Tests send to these unreachable addresses in order to leave a spool for later adoption.
         let quick = format!("{quick}&adoption.former_hosts=127.0.0.1:1,127.0.0.1:9");
-        format!("{scheme}://{hosts}/{topic}?{quick}{amp}{options}")
+        let wake = poll_wake().map(|value| format!("&poll.wake={value}")).unwrap_or_default();
+        format!("{scheme}://{hosts}/{topic}?{quick}{wake}{amp}{options}")
     }
 
     /// A client for `hosts`.
@@ -230,4 +231,9 @@ pub fn run(command: &str, dirs: &[PathBuf], arguments: &[&str]) -> (Option<i32>,
         .unwrap();
     eprint!("{}", String::from_utf8_lossy(&output.stderr));
     (output.status.code(), output.stdout)
+}
+
+/// Returns the value of `poll.wake` for this run of a suite. `Config::from_url` does not read it.
+pub fn poll_wake() -> Option<String> {
+    std::env::var("LOGDRIVE_POLL_WAKE").ok()
 }

@@ -309,6 +309,8 @@ impl Logger {
 
 #[cfg(all(test, not(loom)))]
 mod tests {
+    #[cfg(not(miri))]
+    mod alarm;
     #[cfg(not(any(loom, miri)))]
     mod composed;
 

@@ -1,4 +1,4 @@
-//! Tests the batcher with a second record source besides the rings.
+//! Tests the batcher without a sender, mostly with a second record source besides the rings.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::PathBuf;
@@ -245,5 +245,108 @@ fn an_error_shortens_the_linger_of_its_slice_only() {
         batcher.submit();
         batcher.commit_ready();
         assert_eq!(linger_ms_after(batcher, Severity::Info), 100);
+    }
+}
+
+#[cfg(feature = "receiver")]
+mod alarm {
+    use super::*;
+    use crate::primitives::simulated::Simulated;
+
+    /// A batcher whose only source is the rings, in simulated time.
+    struct Fixture {
+        process: Process,
+        writer: RingWriter,
+        simulation: Simulated,
+        _dir: tempfile::TempDir,
+    }
+
+    impl Fixture {
+        fn new(options: &str) -> Self {
+            let simulation = Simulated::begin(1);
+            let dir = tempfile::tempdir().unwrap();
+            let file = Arc::new(Mutex::new(File { end: 0, kills: false }));
+            let lines = Lines { file, next: 0 };
+            let mut process = Process::start(&slot_dirs(dir.path()), lines, options);
+            process.batcher.sources.remove(0);
+
+            let writer = RingWriter::obtain(process.arena.clone()).unwrap();
+            Self { process, writer, simulation, _dir: dir }
+        }
+
+        /// Lets `millis` pass, polls, and returns the alarm on which the batcher then relies.
+        fn poll_after(&mut self, millis: u64) -> Alarm {
+            let batcher = &mut self.process.batcher;
+            let now = batcher.shared.clock.moment().after(Duration::from_millis(millis));
+            self.simulation.set_now(now);
+            batcher.step();
+            batcher.alarm
+        }
+
+        fn log(&mut self, severity: Severity, body: &[u8]) {
+            let ticks = self.process.batcher.shared.clock.ticks();
+            let record =
+                Record { severity, stream: StreamId(0), ticks, key: None, attributes: &[], body };
+            self.writer.push(&record).unwrap();
+        }
+    }
+
+    #[test]
+    fn the_batcher_relies_on_an_alarm_only_after_a_further_drain() {
+        let mut fixture = Fixture::new("poll.wake=true");
+        assert_eq!(fixture.poll_after(0), Alarm::Off);
+
+        assert_eq!(fixture.poll_after(300), Alarm::Off);
+        assert_eq!(fixture.poll_after(0), Alarm::Errors);
+
+        assert_eq!(fixture.poll_after(4_000), Alarm::Errors);
+        assert!(!fixture.process.batcher.awaits_wake_up());
+        assert_eq!(fixture.poll_after(0), Alarm::All);
+        assert!(fixture.process.batcher.awaits_wake_up());
+    }
+
+    #[test]
+    fn a_record_after_a_silence_wakes_the_batcher() {
+        const TIMEOUT: Duration = Duration::from_secs(30);
+        let mut fixture = Fixture::new("poll.wake=true");
+        fixture.poll_after(4_000);
+        assert_eq!(fixture.poll_after(0), Alarm::All);
+        thread::park_timeout(Duration::ZERO);
+
+        fixture.log(Severity::Info, b"first");
+        let start = crate::primitives::clock::monotonic_nanos();
+        thread::park_timeout(TIMEOUT);
+
+        let slept = crate::primitives::clock::monotonic_nanos() - start;
+        assert!(Duration::from_nanos(slept) < TIMEOUT);
+        assert_eq!(fixture.poll_after(0), Alarm::Errors);
+    }
+
+    #[test]
+    fn a_burst_turns_the_alarm_off() {
+        let mut fixture = Fixture::new("poll.wake=true");
+        fixture.poll_after(4_000);
+
+        fixture.log(Severity::Info, &[b'x'; QUIET_BYTES]);
+
+        assert_eq!(fixture.poll_after(0), Alarm::Off);
+        assert_eq!(fixture.process.arena.alarm(), Alarm::Off);
+    }
+
+    #[test]
+    fn calls_wake_the_batcher_only_as_far_as_the_options_allow() {
+        for (options, when_quiet, when_idle) in [
+            ("poll.wake=true", Alarm::Errors, Alarm::All),
+            ("", Alarm::Off, Alarm::Off),
+            ("poll.wake=true&linger=20ms", Alarm::Off, Alarm::All),
+            ("poll.wake=true&level=info&recorder=debug", Alarm::Errors, Alarm::Errors),
+        ] {
+            let mut fixture = Fixture::new(options);
+            fixture.poll_after(300);
+            assert_eq!(fixture.process.arena.alarm(), when_quiet, "{options}");
+
+            fixture.poll_after(4_000);
+            assert_eq!(fixture.process.arena.alarm(), when_idle, "{options}");
+        }
     }
 }

@@ -184,6 +184,11 @@ impl Adoption {
         false
     }
 
+    /// Returns the time between two scans.
+    pub(crate) fn interval(&self) -> Duration {
+        self.shared.settings.spool.adoption_interval
+    }
+
     fn has_room(&self) -> bool {
         let slots_max = self.shared.settings.spool.adoption_slots_max as usize;
         self.shared.mailbox.adoption.adopted_slots() < slots_max
@@ -208,7 +213,7 @@ impl Adoption {
 
     fn list_if_due(&mut self) {
         let now = self.shared.clock.moment();
-        let interval = self.shared.settings.spool.adoption_interval;
+        let interval = self.interval();
         let scans = self.shared.mailbox.adoption.scans_requested();
         let is_requested = mem::replace(&mut self.scans, scans) != scans
             || self.successors_due.is_some_and(|due| now >= due);

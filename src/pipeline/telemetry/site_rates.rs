@@ -17,7 +17,7 @@ const FASTEST_MAX: usize = 40;
 const LARGEST_MAX: usize = 10;
 
 /// What a call site has logged, and what it is logging now.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq)]
 pub(crate) struct SiteActivity {
     pub(crate) count: SiteCount,
     pub(crate) suppressed: u64,

@@ -277,3 +277,25 @@ fn an_error_outside_requests_leaves_their_records_to_their_own_errors() {
     in_request("second", Severity::Error);
     assert_eq!(texts(&client), ["second", "second"]);
 }
+
+#[test]
+fn a_trail_is_contiguous_wherever_the_cursor_and_the_writer_take_turns() {
+    // The sizes vary the place in a block at which a record ends, and so cover exact fits.
+    for padding in (0..400).step_by(8) {
+        let client = open("");
+        let logger = client.with(&Context::new().with("tenant", "shop"));
+        let text = |number: usize| format!("{number}{}", " ".repeat(padding));
+
+        for number in 0..3_000 {
+            logger.debug(text(number));
+            if number % 701 == 0 {
+                crate::ring::epoch::advance();
+            }
+        }
+        logger.error(text(3_000));
+
+        let shipped = texts(&client);
+        assert!(shipped.len() > 100, "{padding}: {}", shipped.len());
+        assert_eq!(shipped, Vec::from_iter((3_001 - shipped.len()..=3_000).map(text)));
+    }
+}

@@ -191,6 +191,11 @@ impl RateLimiter {
         self.window_end.fetch_update(Ordering::Relaxed, Ordering::Relaxed, next).is_ok()
     }
 
+    pub(super) fn window_end(&self) -> Moment {
+        // Relaxed: it only bounds a sleep.
+        Moment(self.window_end.load(Ordering::Relaxed))
+    }
+
     /// Counts a log call of `site`, and returns whether it is within the site's rate.
     #[inline]
     pub(crate) fn admits(&self, site: LimitedSite<'_, '_>) -> bool {

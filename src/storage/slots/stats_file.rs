@@ -51,10 +51,15 @@ impl StatsFileWriter {
         Self { path: path_of(application_dir, instance), file: None, writes: 0 }
     }
 
+    /// Returns whether `text` is short enough to be written.
+    pub(crate) fn fits(text: &str) -> bool {
+        text.len() <= TEXT_BYTES_MAX
+    }
+
     /// Replaces the published statistics with `text`, and recreates the file if it was deleted. On
     /// error, readers keep seeing the previous text.
     pub(crate) fn write(&mut self, text: &str) -> io::Result<()> {
-        if text.len() > TEXT_BYTES_MAX {
+        if !Self::fits(text) {
             return Err(io::ErrorKind::FileTooLarge.into());
         }
         let is_there = |file: &Descriptor<File>| file.metadata().is_ok_and(|it| it.nlink() > 0);

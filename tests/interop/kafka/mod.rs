@@ -21,5 +21,6 @@ mod reading;
 mod records;
 mod relay;
 mod sequence_exhaustion;
+mod silences;
 mod single_broker;
 mod topic_recreated;

@@ -1,0 +1,137 @@
+//! With `poll.wake`, real lines reach Apache Kafka exactly once through silences, bursts and kills.
+
+use std::fs;
+use std::io::{BufRead, BufReader, Lines, Write};
+use std::path::Path;
+use std::process::{Child, ChildStdout, Command, Stdio};
+use std::time::Duration;
+
+use logdrive::{Client, Severity};
+
+use crate::kafka::chaos::{DEADLINE, wait_until};
+use crate::kafka::peers::{Peer, consume};
+use crate::support::scale::scaled;
+use crate::support::test_env::{TestEnv, assert_same_lines};
+use crate::support::{lines, wait};
+
+const URL: &str = "SILENCES_URL";
+const DIR: &str = "SILENCES_DIR";
+/// A batcher that polls wakes at least five times in this period.
+const SLEEP: Duration = Duration::from_millis(600);
+
+/// A process that logs lines on request. It is killed when dropped.
+struct Application {
+    child: Child,
+    answers: Lines<BufReader<ChildStdout>>,
+}
+
+impl Application {
+    fn start(url: &str, dir: &Path) -> Self {
+        let mut command = Command::new(std::env::current_exe().unwrap());
+        command.args(["--exact", "kafka::silences::child_process", "--nocapture"]);
+        command.env(URL, url).env(DIR, dir);
+
+        let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
+        let answers = BufReader::new(child.stdout.take().unwrap()).lines();
+        Self { child, answers }
+    }
+
+    /// Returns once `count` lines are accepted, from the one with the index `next` on.
+    fn log(&mut self, severity: &str, next: &mut usize, count: usize) {
+        writeln!(self.child.stdin.as_mut().unwrap(), "{severity} {next} {count}").unwrap();
+        assert!(self.answers.any(|line| line.unwrap().ends_with("logged")));
+        *next += count;
+    }
+
+    fn await_sleep(&self) {
+        wait::within(DEADLINE, "the batcher stops polling", || {
+            let before = self.batcher_wake_ups();
+            std::thread::sleep(SLEEP);
+            before.is_some() && self.batcher_wake_ups() == before
+        });
+    }
+
+    fn batcher_wake_ups(&self) -> Option<u64> {
+        let tasks = fs::read_dir(format!("/proc/{}/task", self.child.id())).unwrap();
+        let mut statuses = tasks.flat_map(|it| fs::read_to_string(it?.path().join("status")));
+        let status = statuses.find(|status| status.contains("logdrive-batch"))?;
+
+        let count = status.lines().find_map(|line| line.strip_prefix("voluntary_ctxt_switches:"));
+        count?.trim().parse().ok()
+    }
+}
+
+impl Drop for Application {
+    fn drop(&mut self) {
+        self.child.kill().unwrap();
+        self.child.wait().unwrap();
+    }
+}
+
+fn all_lines(dir: &Path) -> Vec<Vec<u8>> {
+    let files = lines::files(dir);
+    files.iter().flat_map(|file| lines::lines_of(&fs::read(file).unwrap())).collect()
+}
+
+#[test]
+fn a_client_that_sleeps_delivers_each_line_once() {
+    let mut kafka = Peer::kafka("kafka-4", 1, &[]);
+    kafka.execute("create silences 1 1");
+    let env = TestEnv::new();
+    let url = format!(
+        "kafka://{}/silences?name=silences&poll.wake=true&ring.full=block&ring.full_deadline=60s\
+         &ring.dir={}",
+        kafka.bootstrap,
+        env.ring_dir().display()
+    );
+    let mut expected = all_lines(env.disk());
+    let runs = scaled(3, 12) as usize;
+    let burst = expected.len() / runs / 2;
+
+    let mut next = 0;
+    for run in 0..runs {
+        let mut application = Application::start(&url, env.disk());
+        application.log("info", &mut next, burst);
+        application.await_sleep();
+
+        application.log(if run % 2 == 0 { "info" } else { "error" }, &mut next, 1);
+        wait_until(|| consume(&kafka.bootstrap, "silences").len() >= next);
+        application.await_sleep();
+
+        // The kill follows at once, and finds the lines in the rings, the spool and the network.
+        application.log("info", &mut next, burst - 1);
+    }
+
+    let client = Client::open(&url).unwrap();
+    wait_until(|| client.adoption_done() && client.stats().sender.stored == 0);
+    client.close(DEADLINE).unwrap();
+
+    let consumed = consume(&kafka.bootstrap, "silences");
+    let mut found = Vec::from_iter(consumed.into_iter().map(|record| record.value));
+    expected.truncate(next);
+    // A run's lines may overtake those that it recovers.
+    found.sort();
+    expected.sort();
+    assert_same_lines(&found, &expected);
+}
+
+/// Not a test: the application that is killed. Without its variables it does nothing.
+#[test]
+fn child_process() {
+    let Ok(url) = std::env::var(URL) else { return };
+    let lines = all_lines(Path::new(&std::env::var(DIR).unwrap()));
+    let client = Client::open(&url).unwrap();
+
+    for request in std::io::stdin().lines() {
+        let request = request.unwrap();
+        let words = Vec::from_iter(request.split(' '));
+        let severity: Severity = words[0].parse().unwrap();
+        let first: usize = words[1].parse().unwrap();
+        let count: usize = words[2].parse().unwrap();
+
+        for line in &lines[first..first + count] {
+            client.log(severity, line).unwrap();
+        }
+        println!("logged");
+    }
+}
