@@ -27,7 +27,7 @@ fn arena_of(client: &Client) -> &Arena {
 #[test]
 fn each_kind_of_call_lowers_an_alarm_that_is_set_for_it() {
     // With a rate limit, every call is routed.
-    for url in ["memory://", "memory://?site.rate_max=1000"] {
+    for url in ["memory://", "memory://?site.rate_max=1000/s"] {
         let client = Client::start(&Config::from_url(url).unwrap()).unwrap();
         let arena = arena_of(&client);
 
