@@ -310,6 +310,7 @@ impl Logger {
 #[cfg(all(test, not(loom)))]
 mod tests {
     #[cfg(not(miri))]
+    #[cfg(test)]
     mod alarm;
     #[cfg(not(any(loom, miri)))]
     mod composed;
