@@ -104,6 +104,26 @@ def test_dict_config_does_not_disable_a_logger_that_a_rule_names():
     """)
 
 
+def test_the_thread_polls_slowly_again_after_a_reset():
+    level("db=debug")
+    run("""
+        import queue
+        from logdrive import _levels, _native
+
+        pauses = queue.Queue()
+        pause = _native._pause
+        _native._pause = lambda seconds: pauses.put(seconds) or pause(seconds)
+
+        def pauses_for(seconds):
+            return any(pauses.get(timeout=60) == seconds for _ in range(100))
+
+        logging.root.addHandler(logdrive.Handler(URL))
+        assert pauses_for(_levels._INTERVAL_SECONDS)
+        tool("level", "--reset")
+        assert pauses_for(_levels._UNUSED_INTERVAL_SECONDS)
+    """)
+
+
 def test_later_loggers_get_their_class_and_their_level():
     level("db=debug,web=debug")
     run("""

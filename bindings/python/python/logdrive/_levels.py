@@ -73,6 +73,7 @@ _has_uwsgi_hook = False
 # Whether there has ever been a directive, a flight recorder or a middleware. Until then, only a new
 # source needs an update.
 _is_used = False
+_pause_seconds: float = _UNUSED_INTERVAL_SECONDS
 _updated_sources: list[weakref.ref[Any]] = []
 
 
@@ -139,7 +140,7 @@ def poll() -> None:
 def _run() -> None:
     while True:
         # A child that only calls `exec` is gone before the first poll.
-        _native._pause(_INTERVAL_SECONDS if _is_used else _UNUSED_INTERVAL_SECONDS)
+        _native._pause(_pause_seconds)
         if not _update_in_thread():
             _running.release()
             # A handler may have been created just before the release.
@@ -173,7 +174,8 @@ def update(may_start: bool = False) -> bool:
 
 
 def _update(may_start: bool) -> bool:
-    global _is_used, _updated_sources
+    global _is_used, _pause_seconds, _updated_sources
+    pause_seconds = _UNUSED_INTERVAL_SECONDS
     sources = []
     adapters = []
     references = list(_sources)
@@ -191,6 +193,8 @@ def _update(may_start: bool) -> bool:
         adapters.append((source, following, directives or ""))
         if directives or source.target._recorder != "off" or _requests.middleware_code:
             _is_used = True
+            pause_seconds = _INTERVAL_SECONDS
+    _pause_seconds = pause_seconds
     if not _is_used and references == _updated_sources:
         return bool(adapters)
     _updated_sources = references
