@@ -287,7 +287,10 @@ mod alarm {
             let ticks = self.process.batcher.shared.clock.ticks();
             let record =
                 Record { severity, stream: StreamId(0), ticks, key: None, attributes: &[], body };
+            let alarm = self.process.arena.alarm();
             self.writer.push(&record).unwrap();
+            assert_eq!(self.process.arena.alarm(), alarm, "the check for a close comes first");
+            self.writer.confirm_published().unwrap();
         }
     }
 
