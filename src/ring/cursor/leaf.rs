@@ -239,9 +239,8 @@ pub(crate) fn write<const N: usize, const S: usize>(
         return true;
     }
     backport::cold_path();
-    // SAFETY: the binding was valid, and a busy cursor's writer is not dropped.
-    let arena = unsafe { &*cursor.arena.get() };
-    arena.confirm_published().is_ok()
+    // SAFETY: the cursor is still busy.
+    unsafe { cursor.confirm() }
 }
 
 #[inline(always)]

@@ -1,6 +1,7 @@
 //! Every kind of log call must notice the arena's alarm, although its thread has a binding.
 
 use crate::client::logger::adapter_api::AdapterApi;
+use crate::ring::cursor::leaf::interruption;
 use crate::ring::{Alarm, Arena};
 use crate::{Client, Config, Severity};
 
@@ -53,4 +54,19 @@ fn each_kind_of_call_lowers_an_alarm_that_is_set_for_it() {
             }
         }
     }
+}
+
+#[test]
+fn a_statement_notices_an_alarm_that_is_set_during_its_call() {
+    let client = Client::start(&Config::from_url("memory://").unwrap()).unwrap();
+    let other = client.clone();
+    interruption::NEXT.set(Some(Box::new(move || arena_of(&other).set_alarm(Alarm::All))));
+
+    // The first calls take the slow path, which is not interrupted.
+    for number in 0..1_000 {
+        crate::log!(client, Severity::Info, "order {}", number).unwrap();
+        assert!(arena_of(&client).alarm() < Alarm::All);
+    }
+    let has_leaf = client.fork_chain().clock().counts_from_boot();
+    assert_eq!(interruption::NEXT.take().is_none(), has_leaf);
 }
