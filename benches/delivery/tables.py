@@ -22,6 +22,8 @@ def rounded(value: float) -> str:
 
 
 def duration(millis: float) -> str:
+    if millis < 1:
+        return "under 1 ms"
     return f"{millis:.0f} ms" if millis < 1000 else f"{rounded(millis / 1000)} s"
 
 
