@@ -52,6 +52,8 @@ pub mod client {
 pub mod fuzz {
     #[cfg(feature = "http")]
     pub use crate::outputs::fuzz::http_response;
+    #[cfg(feature = "http")]
+    pub use crate::outputs::http::gzip::fuzz::round_trip as gzip_round_trip;
     pub use crate::record::directives::fuzz as level_directives;
     pub use crate::record::fuzz::format_string;
     #[cfg(feature = "cli")]

@@ -1,4 +1,5 @@
-//! Checks that any data is unchanged after compression and decompression with LZ4 and Snappy.
+//! Checks that any data is unchanged after compression and decompression with LZ4, Snappy and the
+//! gzip encoder of the HTTP outputs.
 //!
 //! The input is a sequence of byte strings, each preceded by its length and a repeat count. This
 //! lets the fuzzer produce matches at all distances and blocks of every length.
@@ -9,6 +10,7 @@ use libfuzzer_sys::fuzz_target;
 use logdrive::batch::Codec;
 use logdrive::batch::Compressor;
 use logdrive::batch::decompress;
+use logdrive::internals::fuzz::gzip_round_trip;
 
 /// The size limit of the uncompressed data. It spans several blocks of each codec.
 const RECORDS_BYTES_MAX: usize = 200_000;
@@ -29,4 +31,5 @@ fuzz_target!(|data: &[u8]| {
         decompress(codec, &body, RECORDS_BYTES_MAX, &mut read).unwrap();
         assert!(read == records, "{codec}");
     }
+    gzip_round_trip(&records, RECORDS_BYTES_MAX);
 });

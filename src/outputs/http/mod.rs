@@ -4,7 +4,7 @@
 //! because a client cannot tell which of them a proxy has forwarded.
 
 pub(crate) mod body;
-mod gzip;
+pub(crate) mod gzip;
 pub(crate) mod head;
 mod part;
 mod response;

@@ -6,6 +6,8 @@
 
 mod bits;
 mod block;
+#[cfg(any(test, fuzzing))]
+pub(crate) mod fuzz;
 mod huffman;
 mod search;
 #[cfg(test)]

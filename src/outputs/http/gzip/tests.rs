@@ -1,30 +1,14 @@
 //! Compares the encoder with `flate2`.
 
-use std::io::{Read, Write};
+use std::io::Write;
 
 use fastrand::Rng;
 use flate2::Compression;
-use flate2::bufread::GzDecoder;
 use flate2::write::GzEncoder;
 
 use super::block::DISTANCE_MAX;
+use super::fuzz::round_trip;
 use super::*;
-
-/// Returns the compressed size of `input`, which is appended in pieces.
-fn round_trip(input: &[u8], piece_bytes: usize) -> usize {
-    let mut gzip = Gzip::new();
-    for piece in input.chunks(piece_bytes) {
-        gzip.append(piece.to_vec());
-    }
-    let member = gzip.finish();
-
-    let mut decoder = GzDecoder::new(member.as_slice());
-    let mut decoded = Vec::new();
-    decoder.read_to_end(&mut decoded).unwrap();
-    assert!(decoded == input, "{} bytes in pieces of {piece_bytes}", input.len());
-    assert_eq!(decoder.into_inner(), b"");
-    member.len()
-}
 
 /// Returns literals and repetitions of all lengths and distances.
 fn mixture(random: &mut Rng, bytes: usize) -> Vec<u8> {
