@@ -95,6 +95,12 @@ impl Clock {
         Self { source, start, start_ticks }
     }
 
+    /// Starts a clock whose ticks follow simulated time too.
+    #[cfg(test)]
+    pub(crate) fn start_monotonic() -> Self {
+        Self { source: TickSource::Monotonic, ..Self::start() }
+    }
+
     /// Returns a raw timestamp in ticks, which a `Calibration` converts to wall-clock time. It
     /// takes about 9 ns and no system call, and is monotonic within a thread.
     #[inline(always)]

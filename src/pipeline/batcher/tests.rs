@@ -84,7 +84,7 @@ impl Process {
         arena.add_stream("t");
         let shared = stores.share(
             settings,
-            Clock::start(),
+            Clock::start_monotonic(),
             topic_metadata,
             FlushTracker::default(),
             Arc::default(),
@@ -280,7 +280,7 @@ mod alarm {
             let now = batcher.shared.clock.moment().after(Duration::from_millis(millis));
             self.simulation.set_now(now);
             batcher.step();
-            batcher.alarm
+            batcher.polling.alarm()
         }
 
         fn log(&mut self, severity: Severity, body: &[u8]) {
@@ -323,6 +323,22 @@ mod alarm {
         let slept = crate::primitives::clock::monotonic_nanos() - start;
         assert!(Duration::from_nanos(slept) < TIMEOUT);
         assert_eq!(fixture.poll_after(0), Alarm::Errors);
+    }
+
+    #[test]
+    fn a_quiet_batcher_polls_once_per_batch() {
+        let mut fixture = Fixture::new("poll.wake=true");
+        fixture.poll_after(300);
+        fixture.poll_after(0);
+
+        for records in 1..=10 {
+            assert_eq!(fixture.process.batcher.pause(), linger::FOR_SERVERS);
+            fixture.log(Severity::Info, b"line");
+
+            // The record has arrived 10 ms after the previous poll.
+            fixture.poll_after(90);
+            assert_eq!(fixture.process.batcher.progress.next_record, records);
+        }
     }
 
     #[test]
