@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use crate::config::value::{ByName, Confidential, OptionValue, display_duration};
+use crate::config::value::{Confidential, OptionValue, Printable, display_duration};
 use crate::config::{Codec, Compression, Config, ConfigError, Directives, SpoolSync, URL};
 use crate::outputs::local::RotationInterval;
 use crate::primitives::event::Event;
@@ -114,7 +114,7 @@ option_values! {
     [S: AsRef<str>] String: |text: S| text.as_ref();
     [S: AsRef<str>] Confidential: |text: S| text.as_ref();
     [P: AsRef<Path>] PathBuf: |path: P| path.as_ref().to_str()?;
-    [V: ToString] ByName: |value: V| value;
+    [T, V: ToString] Printable<T>: |value: V| value;
     [] Compression: |codec: Codec| codec.name();
     [] Compression: |compression: Compression| match compression {
         Compression::Always(codec) => codec.name(),

@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use crate::batch::Codec;
 use crate::config::choices::{Discovery, Format, SaslMechanism, SpoolOrder};
-use crate::config::endpoint::Api;
 use crate::config::error::ConfigError;
 use crate::config::headers;
 use crate::config::settings::Settings;
@@ -15,6 +14,7 @@ use crate::config::value::{display_bytes, display_duration};
 use crate::outputs::kafka::client::Acks;
 use crate::outputs::local::{LocalTarget, Rotation, RotationInterval, RotationStart};
 use crate::outputs::session::Routing;
+use crate::outputs::syslog::SYSLOG;
 use crate::sys::fs::file::Sync;
 
 const CLEARTEXT: &str = "credentials would be sent unencrypted; use a scheme with +tls, or set \
@@ -47,7 +47,7 @@ pub(super) fn is_usable(option: &str, groups: &Groups, target: &Target) -> bool 
             !matches!(place, None | Some(LocalTarget::Stdout | LocalTarget::Stderr))
         }
         "layout" => place.is_some() || groups.client.is_in_memory,
-        "http" => Api::of(target.scheme).is_some(),
+        "http" => target.scheme.api.is_some(),
         "tls" | "sasl" | "proxy" | "discovery" | "standby" => place.is_none(),
         _ => option != "spool.order" || place.is_none(),
     }
@@ -315,7 +315,7 @@ fn check_sasl(settings: &Settings) -> Result<(), ConfigError> {
 /// Checks the options that only some outputs support.
 fn check_scheme(settings: &Settings) -> Result<(), ConfigError> {
     let (scheme, http) = (settings.target.scheme, &settings.http);
-    let is_http = Api::of(scheme).is_some();
+    let is_http = scheme.api.is_some();
     let has_http = http.path.is_some()
         || http.query.is_some()
         || http.headers.is_some()
@@ -325,7 +325,7 @@ fn check_scheme(settings: &Settings) -> Result<(), ConfigError> {
         ("http.*", "these options require the http, otlp or elasticsearch output")
     } else if settings.sasl.extensions.is_some() && is_http {
         ("sasl.extensions", "use http.headers with HTTP outputs")
-    } else if settings.proxy.url.is_some() && scheme.name == "syslog" {
+    } else if settings.proxy.url.is_some() && *scheme == SYSLOG {
         ("proxy.url", "a proxy hides the TCP shutdown that confirms syslog delivery")
     } else if !standby.is_empty() && scheme.routing == Routing::Partitions {
         ("standby", "a Kafka cluster fails over by itself; list its brokers in the URL")

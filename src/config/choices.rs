@@ -6,6 +6,7 @@ use crate::batch::Codec;
 use crate::config::value::{Kind, OptionValue, Value, is_word};
 use crate::outputs::kafka::client::Acks;
 use crate::outputs::local::RotationInterval;
+use crate::outputs::options::{IndexName, SyslogFormat, SyslogFraming};
 use crate::record::Severity;
 use crate::record::directives::Directives;
 use crate::sys::fs::file::Sync;
@@ -227,6 +228,9 @@ choices! {
 }
 
 // The acknowledgements that the server must collect (`acks`).
+words! { SyslogFormat { Rfc5424 = "rfc5424", Rfc3164 = "rfc3164", } }
+words! { SyslogFraming { Octets = "octets", Lines = "lines", } }
+words! { IndexName { Topic = "topic", Daily = "daily", Monthly = "monthly", } }
 words! {
     Acks {
         All = "all" | "-1",

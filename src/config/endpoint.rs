@@ -18,75 +18,36 @@
 //! `+http` works like `+https`, on port 80. `http.path` sets the path exactly.
 
 use crate::config::percent::decode;
-use crate::outputs::Scheme;
+use crate::outputs::api::{OTLP_PATH, Paths};
 use crate::primitives::names::is_topic;
 
-pub(super) const OTLP_PATH: &str = "/v1/logs";
-const BULK_PATH: &str = "/_bulk";
 /// The usual limit of a server's request line.
 const TARGET_BYTES_MAX: usize = 8 << 10;
 
-/// An HTTP output.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Api {
-    Lines,
-    Bulk,
-    Otlp,
-}
-
-impl Api {
-    pub(crate) fn of(scheme: &Scheme) -> Option<Self> {
-        match scheme.name {
-            "http" => Some(Self::Lines),
-            "elasticsearch" => Some(Self::Bulk),
-            "otlp" => Some(Self::Otlp),
-            _ => None,
-        }
+/// Splits the path of a URL, given without its leading slash, into the HTTP request path
+/// (`None` for the default) and the topic (empty if there is none).
+///
+/// `is_prefixed` is true for schemes such as `otlp+https`. Their URL is an ordinary HTTP URL,
+/// so its path is interpreted as an endpoint even if it would be a valid topic name.
+pub(super) fn split(paths: Paths, path: &str, is_prefixed: bool) -> (Option<String>, &str) {
+    let names_topic = decode(path).is_ok_and(|topic| is_topic(&topic));
+    if names_topic && !is_prefixed {
+        return (None, path);
     }
-
-    /// Returns the topic to use if neither the URL nor an option sets one. Elasticsearch has no
-    /// default, because the user must name the index.
-    pub(super) fn default_topic(self) -> Option<&'static str> {
-        match self {
-            Self::Lines => Some("logs"),
-            Self::Bulk => None,
-            Self::Otlp => Some("unknown_service"),
-        }
-    }
-
-    /// Returns the request path to use if none is configured. Returns `None` for the `http` output,
-    /// whose default path is the topic.
-    pub(crate) fn default_path(self) -> Option<&'static str> {
-        match self {
-            Self::Lines => None,
-            Self::Bulk => Some(BULK_PATH),
-            Self::Otlp => Some(OTLP_PATH),
-        }
-    }
-
-    /// Splits the path of a URL, given without its leading slash, into the HTTP request path
-    /// (`None` for the default) and the topic (empty if there is none).
-    ///
-    /// `is_prefixed` is true for schemes such as `otlp+https`. Their URL is an ordinary HTTP URL,
-    /// so its path is interpreted as an endpoint even if it would be a valid topic name.
-    pub(super) fn split(self, path: &str, is_prefixed: bool) -> (Option<String>, &str) {
-        let names_topic = decode(path).is_ok_and(|topic| is_topic(&topic));
-        if names_topic && !is_prefixed {
-            return (None, path);
-        }
-        let trimmed = path.trim_end_matches('/');
-        let below = |base: &str, suffix: &str| match base {
-            "" => None,
-            base if format!("/{base}").ends_with(suffix) => Some(format!("/{base}")),
-            base => Some(format!("/{base}{suffix}")),
-        };
-        match self {
-            Self::Lines => (Some(format!("/{path}")), ""),
-            Self::Otlp => (below(trimmed, OTLP_PATH), ""),
-            Self::Bulk => match trimmed.rsplit_once('/').unwrap_or(("", trimmed)) {
-                (base, "_bulk") => (below(base, BULK_PATH), base.rsplit('/').next().unwrap_or("")),
-                (base, index) => (below(base, BULK_PATH), index),
-            },
+    let trimmed = path.trim_end_matches('/');
+    let below = |base: &str, suffix: &str| match base {
+        "" => None,
+        base if format!("/{base}").ends_with(suffix) => Some(format!("/{base}")),
+        base => Some(format!("/{base}{suffix}")),
+    };
+    match paths {
+        Paths::Whole => (Some(format!("/{path}")), ""),
+        Paths::Base(suffix) => (below(trimmed, suffix), ""),
+        Paths::BaseAndIndex(suffix) => {
+            let (base, last) = trimmed.rsplit_once('/').unwrap_or(("", trimmed));
+            let has_suffix = suffix.strip_prefix('/') == Some(last);
+            let index = if has_suffix { base.rsplit('/').next().unwrap_or("") } else { last };
+            (below(base, suffix), index)
         }
     }
 }

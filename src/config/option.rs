@@ -96,13 +96,15 @@ pub(super) fn default_of<T: Value>(text: &str, accepts: &Accepts) -> T {
 /// Generates a struct for each group with a field for each option, their defaults, the table of
 /// [`OptionSpec`]s, and the accessors of their fields.
 ///
-/// The fields after `and` are derived once all options are known.
+/// An option that has another meaning if it is set to its default names an [`IsSet`] field after
+/// `=>`. The fields after `and` are derived once all options are known.
 macro_rules! options {
     ($(
         $(#[doc = $group_doc:literal])+
         $title:literal $group:ident: struct $Group:ident {$(
             $(#[doc = $doc:literal])+
-            $field:ident: $type:ty = ($name:literal, $default:literal, $accepts:expr);
+            $field:ident: $type:ty = ($name:literal, $default:literal, $accepts:expr)
+                $(=> $is_set:ident)?;
         )+}
         $(and {$(
             $(#[doc = $derived_doc:literal])+
@@ -116,6 +118,10 @@ macro_rules! options {
             #[allow(unreachable_pub, reason = "not every group is exported")]
             pub struct $Group {
                 $($(#[doc = $doc])+ pub $field: $type,)+
+                $($(
+                    #[doc = concat!("Whether `", $name, "` is set explicitly.")]
+                    pub $is_set: IsSet,
+                )?)+
                 $($($(#[doc = $derived_doc])+ pub $derived: $derived_type,)+)?
             }
 
@@ -123,6 +129,7 @@ macro_rules! options {
                 fn default() -> Self {
                     Self {
                         $($field: $crate::config::option::default_of($default, &$accepts),)+
+                        $($($is_set: IsSet(false),)?)+
                         $($($derived: $initial,)+)?
                     }
                 }
@@ -160,7 +167,9 @@ macro_rules! options {
                     groups.$group.$field = $crate::config::option::parse(text, &$accepts.kind)?;
                     Some(())
                 },
-                by_name: |groups| groups.$group.$field.by_name(),
+                mark_set: |_groups| {
+                    $(_groups.$group.$is_set = IsSet(true);)?
+                },
             },
         )+)+];
     };

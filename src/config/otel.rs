@@ -22,7 +22,6 @@
 use std::time::Duration;
 
 use crate::config::choices::{Discovery, Format, SaslMechanism};
-use crate::config::endpoint::{Api, OTLP_PATH};
 use crate::config::error::{ConfigError, excerpt};
 use crate::config::headers::{HEADERS_MAX, HeaderTemplate};
 use crate::config::percent::decode;
@@ -30,6 +29,7 @@ use crate::config::target::Target;
 use crate::config::url::{self, Url};
 use crate::config::value::Confidential;
 use crate::config::{Config, ConfigSource, Variable, accepted};
+use crate::outputs::api::OTLP_PATH;
 use crate::primitives::names::{SERVICE_NAME, is_topic};
 use crate::primitives::sort;
 use crate::primitives::vec_map::VecMap;
@@ -112,7 +112,7 @@ impl Otel {
 
     /// Applies the `OTEL_*` variables to the options in `config` that no other source has set.
     pub(super) fn apply(&self, config: &mut Config, target: &Target) -> Result<(), ConfigError> {
-        let is_otlp = Api::of(target.scheme) == Some(Api::Otlp);
+        let is_otlp = target.scheme.is_open_telemetry();
         if is_otlp || config.groups.batch.format == Format::Otel {
             self.apply_resource(config, is_otlp);
         }

@@ -3,14 +3,14 @@
 //! Standard URL parsers do not accept several hosts, so this is a custom one. It checks only
 //! syntax. An error never includes an authority with a user part, which may hold a password.
 
-use crate::config::endpoint::{self, Api};
 use crate::config::error::{ConfigError, excerpt, nearest};
 use crate::config::option::DESTINATION_PREFIX;
 use crate::config::percent::{decode, escape_fields, escape_time_formats};
 use crate::config::table::OPTIONS;
 use crate::config::target::{Target, parse_hosts};
-use crate::config::{local, quoting};
+use crate::config::{endpoint, local, quoting};
 use crate::outputs::SCHEMES;
+use crate::outputs::api::{OTLP_PATH, Paths};
 use crate::outputs::local::LocalTarget;
 use crate::outputs::request::HttpOptions;
 use crate::outputs::session::DATED;
@@ -44,9 +44,9 @@ pub(super) fn parse(url: &str) -> Result<Url, ConfigError> {
     }
     let [scheme, authority, path, query] = split(url)?;
     let (target, is_prefixed) = parse_target(scheme, authority, path)?;
-    let (topic, options, request) = match Api::of(target.scheme) {
+    let (topic, options, request) = match target.scheme.api {
         Some(api) => {
-            let (path, topic) = api.split(path, is_prefixed);
+            let (path, topic) = endpoint::split(api.paths, path, is_prefixed);
             let (options, query) = split_query(query)?;
             (topic, options, request(path, query)?)
         }
@@ -78,7 +78,9 @@ pub(super) fn parse_otlp_endpoint(url: &str, is_base: bool) -> Result<Url, Confi
     let [scheme, authority, path, query] = split(url)?;
     let (target, _) = parse_target(&format!("otlp+{scheme}"), authority, path)?;
     let path = match is_base {
-        true => Api::Otlp.split(path, true).0.unwrap_or(endpoint::OTLP_PATH.to_owned()),
+        true => {
+            endpoint::split(Paths::Base(OTLP_PATH), path, true).0.unwrap_or(OTLP_PATH.to_owned())
+        }
         false => format!("/{path}"),
     };
     let request = request(Some(path), query.to_owned())?;
@@ -145,7 +147,7 @@ fn parse_target(scheme: &str, authority: &str, path: &str) -> Result<(Target, bo
         ("http" | "https", _) if endpoint::is_otlp(path) => ("otlp", lower == "https", true),
         ("https", _) => ("http", true, false),
         (_, Some((name, "tls"))) => (name, true, false),
-        (_, Some((name @ ("otlp" | "elasticsearch"), web @ ("http" | "https")))) => {
+        (_, Some((name, web @ ("http" | "https")))) if takes_base_url(name) => {
             (name, web == "https", true)
         }
         (name, _) => (name, false, false),
@@ -160,6 +162,11 @@ fn parse_target(scheme: &str, authority: &str, path: &str) -> Result<(Target, bo
         _ => parse_hosts(authority, port)?,
     };
     Ok((Target::new(known, tls, hosts), is_prefixed))
+}
+
+fn takes_base_url(scheme: &str) -> bool {
+    let api = SCHEMES.iter().find(|known| known.name == scheme).and_then(|known| known.api);
+    api.is_some_and(|api| api.paths.fixed().is_some())
 }
 
 fn schemes() -> String {

@@ -122,12 +122,6 @@ pub(super) trait Value: Sized {
         None
     }
 
-    /// Returns the value as text if the option is specific to one output, which then interprets it
-    /// (see `ByName`). Returns `None` for all other options.
-    fn by_name(&self) -> Option<&str> {
-        None
-    }
-
     /// Returns whether `text` means that an optional value is not set. By default, that is a size
     /// or duration of zero.
     fn is_unset(text: &str) -> bool {
@@ -164,25 +158,14 @@ impl Value for u32 {
     }
 }
 
-/// The value of an output-specific option, such as `syslog.format`. It is validated and normalized
-/// here, but stays a string. The output looks it up by the option's name and interprets it.
+/// The value of an option whose setter in the builder takes anything that can be printed.
 #[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ByName(String);
+pub struct Printable<T>(pub(crate) T);
 
-impl Value for ByName {
+impl<T: Value> Value for Printable<T> {
     fn parse(text: &str, kind: &Kind) -> Option<Self> {
-        let value = match *kind {
-            Kind::Choice(words) => {
-                words.iter().find(|word| is_word(text, word)).map(|&word| word.to_owned())
-            }
-            _ => u64::parse(text, kind).map(|number| number.to_string()),
-        };
-        value.map(Self)
-    }
-
-    fn by_name(&self) -> Option<&str> {
-        Some(&self.0)
+        T::parse(text, kind).map(Self)
     }
 }
 

@@ -66,7 +66,8 @@ fn awaiting_response(scheme: &Scheme) -> Box<dyn Session> {
         acknowledgement_deadline: scheme.acknowledgement_deadline,
         request_bytes_max: 1 << 20,
         host: None,
-        by_name: Vec::new(),
+        syslog: Default::default(),
+        bulk: Default::default(),
         http: Default::default(),
     });
     let info = ConnectionInfo {

@@ -2,6 +2,9 @@
 
 use std::time::Duration;
 
+#[cfg(feature = "cli")]
+use crate::outputs::api::EmptyRequest;
+use crate::outputs::api::{HttpApi, Paths, REQUEST_BYTES_DEFAULT};
 use crate::outputs::decoder::Decoder;
 use crate::outputs::http::{self, Form, Part, Reply, Service};
 use crate::outputs::session::{Answer, Routing, Scheme};
@@ -24,19 +27,34 @@ pub(crate) const HTTP: Scheme = Scheme {
     is_serial: true,
     makes_documents: true,
     dated: None,
+    api: Some(&API),
     connect: |options| http::connect(&options, Lines),
+};
+
+pub(super) const API: HttpApi = HttpApi {
+    paths: Paths::Whole,
+    default_topic: Some("logs"),
+    request_bytes_max: REQUEST_BYTES_DEFAULT,
+    content_type: "application/x-ndjson",
+    token_kind: "Bearer",
+    is_open_telemetry: false,
+    #[cfg(feature = "cli")]
+    probe: EmptyRequest {
+        describe: |_| "JSON lines".to_owned(),
+        body: b"",
+        classify: |reply| match reply.response.is_success() && is_page(&reply.response.body) {
+            true => reply.foreign("an API response"),
+            false => reply.by_status(),
+        },
+    },
 };
 
 /// Encodes each record as one line of JSON.
 struct Lines;
 
 impl Service for Lines {
-    fn path(&self, topic: &str) -> String {
-        format!("/{topic}")
-    }
-
-    fn content_type(&self) -> &'static str {
-        "application/x-ndjson"
+    fn api(&self) -> &'static HttpApi {
+        &API
     }
 
     fn encode(&self, form: Form<'_>, part: &mut Part<'_>) -> Vec<u8> {
@@ -69,7 +87,7 @@ impl Service for Lines {
 
 /// Whether a response body is a web page. The content type is not used, because web frameworks
 /// label even a plain `ok` as HTML.
-pub(crate) fn is_page(body: &[u8]) -> bool {
+fn is_page(body: &[u8]) -> bool {
     let body = body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(body).trim_ascii_start();
     if !body.starts_with(b"<") {
         return false;

@@ -9,6 +9,7 @@
 //! The I/O is in two folders that no protocol may use: `transport` for the network, and `local` for
 //! files and standard streams.
 
+pub(crate) mod api;
 #[cfg(feature = "http")]
 pub(crate) mod decoder;
 #[cfg(feature = "http")]
@@ -23,6 +24,7 @@ pub(crate) mod kafka;
 #[cfg(feature = "http")]
 pub(crate) mod lines;
 pub(crate) mod local;
+pub(crate) mod options;
 #[cfg(feature = "http")]
 pub(crate) mod otlp;
 mod records;

@@ -14,7 +14,9 @@ use thiserror::Error;
 use zeroize::Zeroize;
 
 use crate::batch::HEADER_BYTES;
+use crate::outputs::api::HttpApi;
 pub(crate) use crate::outputs::kafka::client::Acks;
+use crate::outputs::options::{BulkOptions, SyslogOptions};
 use crate::outputs::request::{CustomHeader, HttpOptions};
 use crate::outputs::sasl::{Credentials, NONCE_BYTES};
 use crate::outputs::transmit::{Included, Job, Transmit, TransmitBatch};
@@ -45,6 +47,8 @@ pub struct Scheme {
     /// value. For Elasticsearch, such a topic in the URL sets `elasticsearch.index` to `daily`.
     /// `None` if the scheme does not support that suffix.
     pub dated: Option<(&'static str, &'static str)>,
+    /// The server's API, if this is an HTTP output.
+    pub(crate) api: Option<&'static HttpApi>,
     /// Takes a client's options, and returns the factory that creates a session (the protocol
     /// state) for each of the client's connections.
     pub connect: fn(Options) -> Connect,
@@ -83,19 +87,10 @@ pub struct Options {
     pub request_bytes_max: usize,
     /// This machine's host name, if it has one.
     pub host: Option<String>,
-    /// The name and text value of each option that a protocol can look up by name, such as
-    /// `("syslog.format", "rfc3164")`.
-    pub by_name: Vec<(&'static str, String)>,
+    pub syslog: SyslogOptions,
+    pub bulk: BulkOptions,
     /// The request path and query of HTTP outputs.
     pub http: HttpOptions,
-}
-
-impl Options {
-    /// Returns the value of a protocol-specific option, or an empty string.
-    pub fn by_name(&self, name: &str) -> &str {
-        let found = self.by_name.iter().find(|(option, _)| *option == name);
-        found.map_or("", |(_, text)| text)
-    }
 }
 
 /// The details of a newly established connection that are needed to create its `Session`.
@@ -629,6 +624,11 @@ impl Scheme {
     /// Returns the default port.
     pub fn port(&self, tls: bool) -> u16 {
         self.ports[usize::from(tls)]
+    }
+
+    /// Returns whether the output follows OpenTelemetry's conventions.
+    pub(crate) fn is_open_telemetry(&self) -> bool {
+        self.api.is_some_and(|api| api.is_open_telemetry)
     }
 
     /// Returns whether its servers may be logdrive's receivers, which take the ends of instances.

@@ -12,9 +12,13 @@ mod response;
 
 use std::time::Duration;
 
+#[cfg(feature = "cli")]
+use crate::outputs::api::EmptyRequest;
+use crate::outputs::api::{HttpApi, Paths};
 use crate::outputs::decoder::Decoder;
 use crate::outputs::http::{self, Form, Part, Reply, Service};
 use crate::outputs::lines::HTTP;
+use crate::outputs::options::IndexName;
 use crate::outputs::session::{Answer, Connect, Options, Scheme};
 use crate::primitives::clock::UtcNanos;
 use crate::record::json::{Encoder, Style};
@@ -25,13 +29,35 @@ pub(crate) const ELASTICSEARCH: Scheme = Scheme {
     name: "elasticsearch",
     protocol: "the Elasticsearch bulk API",
     ports: [9200, 9200],
-    dated: Some((INDEX, "daily")),
+    dated: Some(("elasticsearch.index", "daily")),
+    api: Some(&API),
     connect,
     ..HTTP
 };
 
-/// The option that selects daily, monthly or per-topic indices.
-const INDEX: &str = "elasticsearch.index";
+const API: HttpApi = HttpApi {
+    paths: Paths::BaseAndIndex("/_bulk"),
+    // The user must name the index.
+    default_topic: None,
+    // Elasticsearch indexes large requests faster, and its hosted services take at least 10 MiB.
+    request_bytes_max: 4 << 20,
+    content_type: "application/x-ndjson",
+    token_kind: "ApiKey",
+    is_open_telemetry: false,
+    #[cfg(feature = "cli")]
+    probe: EmptyRequest {
+        describe: |topic| format!("bulk requests for index {topic}"),
+        body: b"",
+        classify: |reply| {
+            let text = String::from_utf8_lossy(&reply.response.body);
+            match reply.response.is_success() && !text.contains("\"errors\"") {
+                true => reply.foreign("a bulk response"),
+                false => reply.by_status(),
+            }
+        },
+    },
+};
+
 /// The request target of the bulk API. `filter_path` limits the response to the fields that we
 /// read.
 const PATH: &str = "/_bulk?filter_path=errors,items.*.status,items.*.error.type,items.*.error.reason,\
@@ -54,10 +80,10 @@ struct Bulk {
 }
 
 fn connect(options: Options) -> Connect {
-    let date_chars = match options.by_name(INDEX) {
-        "daily" => DAY_CHARS,
-        "monthly" => MONTH_CHARS,
-        _topic => 0,
+    let date_chars = match options.bulk.index {
+        IndexName::Daily => DAY_CHARS,
+        IndexName::Monthly => MONTH_CHARS,
+        IndexName::Topic => 0,
     };
     http::connect(&options, Bulk { target: target(&options), date_chars })
 }
@@ -76,12 +102,8 @@ impl Service for Bulk {
         self.target.clone()
     }
 
-    fn content_type(&self) -> &'static str {
-        "application/x-ndjson"
-    }
-
-    fn token_kind(&self) -> &'static str {
-        "ApiKey"
+    fn api(&self) -> &'static HttpApi {
+        &API
     }
 
     fn classify(&self, reply: &Reply<'_>) -> Vec<Answer> {

@@ -14,6 +14,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::outputs::api::HttpApi;
 use crate::outputs::http::head::Head;
 pub(crate) use crate::outputs::http::part::Part;
 pub(crate) use crate::outputs::http::response::Response;
@@ -49,14 +50,11 @@ pub(crate) struct Form<'a> {
 
 /// The parts of an HTTP output that depend on the server's API.
 pub(crate) trait Service: Send + Sync {
+    fn api(&self) -> &'static HttpApi;
+
     /// Returns the default request target for a topic's records.
-    fn path(&self, topic: &str) -> String;
-
-    fn content_type(&self) -> &'static str;
-
-    /// Returns the word that precedes a token in the `Authorization` header, such as `Bearer`.
-    fn token_kind(&self) -> &'static str {
-        "Bearer"
+    fn path(&self, topic: &str) -> String {
+        self.api().path(topic)
     }
 
     /// Encodes the records that `part` yields. The body of a request is the concatenation of its
@@ -75,7 +73,7 @@ pub(crate) fn connect(options: &Options, service: impl Service + 'static) -> Con
     let http = options.http.clone();
     Box::new(move |info| {
         Ok(Box::new(HttpSession {
-            head: Head::new(&http, service.token_kind(), &info)?,
+            head: Head::new(&http, service.api().token_kind, &info)?,
             service: service.clone(),
             request: None,
             is_closing: false,
@@ -253,7 +251,7 @@ impl Session for HttpSession {
         if std::mem::replace(&mut request.has_started, true) {
             return Some(Transmit { head: Vec::new(), batch, tail: &[] });
         }
-        let head = self.head.post(&request.path, self.service.content_type());
+        let head = self.head.post(&request.path, self.service.api().content_type);
         Some(Transmit { head, batch, tail: &[] })
     }
 
@@ -335,12 +333,8 @@ mod tests {
     struct Echo;
 
     impl Service for Echo {
-        fn path(&self, topic: &str) -> String {
-            format!("/{topic}")
-        }
-
-        fn content_type(&self) -> &'static str {
-            "text/plain"
+        fn api(&self) -> &'static HttpApi {
+            &crate::outputs::lines::API
         }
 
         /// Writes each record's value, with each `!` 50 times.
@@ -376,7 +370,8 @@ mod tests {
             acknowledgement_deadline: Duration::ZERO,
             request_bytes_max: 100,
             host: None,
-            by_name: Vec::new(),
+            syslog: Default::default(),
+            bulk: Default::default(),
             http: Default::default(),
         };
         connect(&options, Echo)

@@ -19,6 +19,7 @@ const fn scheme(name: &'static str) -> Scheme {
         is_serial: true,
         makes_documents: false,
         dated: None,
+        api: None,
         connect: |_| Box::new(|_| Err(Broken("a local output has no connections".to_owned()))),
     }
 }

@@ -20,11 +20,14 @@ mod placements;
 mod protobuf;
 pub(crate) mod relay;
 mod request;
-pub(crate) mod response;
+mod response;
 #[cfg(test)]
 #[cfg(not(miri))]
 mod tests;
 
+#[cfg(feature = "cli")]
+use crate::outputs::api::EmptyRequest;
+use crate::outputs::api::{HttpApi, OTLP_PATH, Paths, REQUEST_BYTES_DEFAULT};
 use crate::outputs::decoder::Decoder;
 use crate::outputs::http::{Form, Part, Reply, Service};
 use crate::outputs::lines::HTTP;
@@ -39,19 +42,32 @@ pub(crate) const OTLP: Scheme = Scheme {
     name: "otlp",
     protocol: "OTLP/HTTP",
     ports: [4318, 4318],
+    api: Some(&API),
     connect: |options| http::connect(&options, Logs),
     ..HTTP
+};
+
+const API: HttpApi = HttpApi {
+    paths: Paths::Base(OTLP_PATH),
+    default_topic: Some("unknown_service"),
+    request_bytes_max: REQUEST_BYTES_DEFAULT,
+    content_type: "application/x-protobuf",
+    token_kind: "Bearer",
+    is_open_telemetry: true,
+    #[cfg(feature = "cli")]
+    probe: EmptyRequest {
+        describe: |_| "OTLP".to_owned(),
+        // One empty `ResourceLogs`.
+        body: b"\x0a\x00",
+        classify: response::classify,
+    },
 };
 
 struct Logs;
 
 impl Service for Logs {
-    fn path(&self, _topic: &str) -> String {
-        "/v1/logs".to_owned()
-    }
-
-    fn content_type(&self) -> &'static str {
-        "application/x-protobuf"
+    fn api(&self) -> &'static HttpApi {
+        &API
     }
 
     fn encode(&self, form: Form<'_>, part: &mut Part<'_>) -> Vec<u8> {

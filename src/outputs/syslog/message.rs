@@ -4,6 +4,7 @@ use super::header::{Header, NIL};
 use super::parameters::{self, Parameter};
 use super::split::{self, Part};
 use crate::batch::{RecordIter, RecordView};
+use crate::outputs::options::{SyslogFormat, SyslogFraming};
 use crate::outputs::records;
 use crate::outputs::session::Options;
 use crate::outputs::transmit::TransmitBatch;
@@ -15,7 +16,6 @@ const SPLIT_ID: &str = "split@32473";
 /// The bytes to reserve in each message of a split record. They hold the element that numbers the
 /// parts, `[split@32473 id=".." part=".." parts=".."]`, and the space before the text.
 const MARKER_BYTES: usize = 80;
-const USER_FACILITY: u8 = 1;
 
 /// The `syslog.*` options.
 #[derive(Clone)]
@@ -33,11 +33,11 @@ pub(super) struct Format {
 impl Format {
     pub(super) fn new(options: &Options) -> Self {
         Self {
-            is_bsd: options.by_name("syslog.format") == "rfc3164",
-            ends_lines: options.by_name("syslog.framing") == "lines",
-            facility: options.by_name("syslog.facility").parse().unwrap_or(USER_FACILITY),
+            is_bsd: options.syslog.format == SyslogFormat::Rfc3164,
+            ends_lines: options.syslog.framing == SyslogFraming::Lines,
+            facility: options.syslog.facility,
             host: options.host.clone().unwrap_or_default(),
-            bytes_max: options.by_name("syslog.message_bytes_max").parse().unwrap_or(usize::MAX),
+            bytes_max: options.syslog.message_bytes_max,
         }
     }
 

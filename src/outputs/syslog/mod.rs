@@ -59,6 +59,7 @@ pub(crate) const SYSLOG: Scheme = Scheme {
     is_serial: false,
     makes_documents: false,
     dated: None,
+    api: None,
     connect,
 };
 
@@ -351,7 +352,8 @@ mod tests {
             acknowledgement_deadline: Duration::ZERO,
             request_timeout: Duration::from_secs(1),
             host: None,
-            by_name: Vec::new(),
+            syslog: Default::default(),
+            bulk: Default::default(),
             http: Default::default(),
         };
         let mut session = connect(options)(ConnectionInfo {

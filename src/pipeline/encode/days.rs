@@ -3,7 +3,6 @@
 //! The sender queues a batch under one day. If a late record shared a batch with current ones, a
 //! read-only index of its day would block the current day's queue.
 
-use crate::config::Settings;
 use crate::pipeline::encode::mapping::wall_nanos;
 use crate::primitives::clock::Calibration;
 use crate::primitives::vec_map::VecMap;
@@ -13,12 +12,6 @@ use crate::ring::slice::Encoded;
 const NANOS_PER_DAY: u64 = 86_400_000_000_000;
 /// The number of other days that get their own batches in one group, which must fit in a segment.
 const DAYS_MAX: usize = 4;
-
-/// Returns whether the destination names its indices after dates.
-pub(crate) fn is_dated(settings: &Settings) -> bool {
-    let Some((option, _)) = settings.target.scheme.dated else { return false };
-    settings.by_name.iter().any(|(name, it)| *name == option && it != "topic")
-}
 
 /// The records of one slice that are not from the current day.
 pub(crate) struct OtherDays<'a> {

@@ -309,7 +309,7 @@ impl Encoder {
             spread_bytes: 0,
             arena_bytes: 0,
             used: Indexes::default(),
-            is_dated: days::is_dated(&settings),
+            is_dated: settings.is_dated(),
             writes_placeholders: false,
             settings,
             topic_metadata,

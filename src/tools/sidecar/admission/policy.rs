@@ -4,6 +4,7 @@ use std::borrow::Cow;
 
 use crate::config::{Format, Settings};
 use crate::outputs::otlp::{OTLP, relay};
+use crate::outputs::syslog::SYSLOG;
 use crate::primitives::ids::StreamId;
 use crate::primitives::names::{RESERVED_PREFIX, RESOURCE_NAME, SENDER_RESOURCE_NAME, is_reserved};
 use crate::record::text::Text;
@@ -123,7 +124,7 @@ impl RecordLimits {
                 true => Model::Typed,
                 false => Model::Strings,
             },
-            is_syslog: settings.target.scheme.name == "syslog",
+            is_syslog: *settings.target.scheme == SYSLOG,
         }
     }
 

@@ -4,11 +4,9 @@ use serde_json::Value;
 use zeroize::Zeroizing;
 
 use super::verdict::Verdict;
-use crate::config::Api;
+use crate::outputs::api::{HttpApi, Paths};
 use crate::outputs::http::head::Head;
 use crate::outputs::http::{Reply, Response, body};
-use crate::outputs::lines::is_page;
-use crate::outputs::otlp;
 use crate::outputs::session::Answer;
 use crate::tools::connection::{Connection, Probe, Result};
 
@@ -25,32 +23,22 @@ const BLOCKS: [&str; 4] = [
     "index.verified_before_close",
 ];
 
-pub(super) fn check(probe: &Probe<'_>, connection: &mut Connection, api: Api) -> Result<Verdict> {
+pub(super) fn check(
+    probe: &Probe<'_>,
+    connection: &mut Connection,
+    api: &HttpApi,
+) -> Result<Verdict> {
     let settings = probe.settings;
-    let (token_kind, content_type, body): (_, _, &[u8]) = match api {
-        Api::Lines => ("Bearer", "application/x-ndjson", b""),
-        Api::Bulk => ("ApiKey", "application/x-ndjson", b""),
-        // One empty `ResourceLogs`.
-        Api::Otlp => ("Bearer", "application/x-protobuf", b"\x0a\x00"),
-    };
-    let head = Head::new(&settings.http.request, token_kind, &probe.connection_info(connection)?)?;
-    let target = head.target(api.default_path().unwrap_or(&format!("/{}", settings.topic)));
-    let body = body::framed(body, settings.batch.codec);
-    let response = exchange(connection, head.post(&target, content_type), &body)
+    let head =
+        Head::new(&settings.http.request, api.token_kind, &probe.connection_info(connection)?)?;
+    let target = head.target(&api.path(&settings.topic));
+    let body = body::framed(api.probe.body, settings.batch.codec);
+    let response = exchange(connection, head.post(&target, api.content_type), &body)
         .map_err(|error| probe.mismatch(error))?;
 
     let reply = Reply { response: &response, records: &[1], redact: &|text| head.redact(text) };
     let text = String::from_utf8_lossy(&response.body);
-    let answers = match api {
-        Api::Otlp => otlp::response::classify(&reply),
-        Api::Bulk if response.is_success() && !text.contains("\"errors\"") => {
-            reply.foreign("a bulk response")
-        }
-        Api::Lines if response.is_success() && is_page(&response.body) => {
-            reply.foreign("an API response")
-        }
-        Api::Bulk | Api::Lines => reply.by_status(),
-    };
+    let answers = (api.probe.classify)(&reply);
     let failure =
         answers.iter().find(|it| matches!(it, Answer::Retriable(_) | Answer::Rejected(_)));
     let reason = failure.and_then(Answer::reason).unwrap_or_default();
@@ -69,7 +57,7 @@ pub(super) fn check(probe: &Probe<'_>, connection: &mut Connection, api: Api) ->
     if let Some(fix) = fix {
         return Err(format!("{reason}{fix}").into());
     }
-    if api == Api::Bulk
+    if matches!(api.paths, Paths::BaseAndIndex(_))
         && let Some(block) = index_block(probe, &head, &target)
     {
         return Err(format!("index {} is closed or read-only ({block})", settings.topic).into());
@@ -90,7 +78,7 @@ fn contains_phrase(text: &str, phrase: &str) -> bool {
 /// Also returns `None` if the settings cannot be read, which a user who may write is not always
 /// allowed to do.
 fn index_block(probe: &Probe<'_>, head: &Head, bulk_target: &str) -> Option<&'static str> {
-    if !probe.settings.by_name.contains(&("elasticsearch.index", "topic".to_owned())) {
+    if probe.settings.is_dated() {
         return None;
     }
     let index = format!("/{}", probe.settings.topic.to_ascii_lowercase());

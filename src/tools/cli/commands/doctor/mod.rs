@@ -19,7 +19,7 @@ use std::time::Duration;
 
 use self::servers::Check;
 use crate::Client;
-use crate::config::{Api, Config, Destination, Settings};
+use crate::config::{Config, Destination, Settings};
 use crate::pipeline::source::EmptySource;
 use crate::pipeline::{DISK_SPOOL_BYTES, Volume, survey};
 use crate::primitives::clock::Clock;
@@ -221,15 +221,10 @@ fn check_client(
 /// For an HTTP output, adds a note with the payload format and request path that follow from the
 /// URL. Query parameters are listed without their values, which may be secret.
 fn describe_request(findings: &mut Findings, settings: &Settings) {
-    let Some(api) = Api::of(settings.target.scheme) else { return };
+    let Some(api) = settings.target.scheme.api else { return };
     let (topic, request) = (&settings.topic, &settings.http.request);
-    let payload = match api {
-        Api::Lines => "JSON lines".to_owned(),
-        Api::Bulk => format!("bulk requests for index {topic}"),
-        Api::Otlp => "OTLP".to_owned(),
-    };
-    let path = request.path.as_deref().or(api.default_path());
-    let path = path.map_or(format!("/{topic}"), str::to_owned);
+    let payload = (api.probe.describe)(topic);
+    let path = request.path.clone().unwrap_or_else(|| api.path(topic));
     let names = request.query.split('&').filter_map(|pair| Some(pair.split_once('=')?.0));
     let names = Vec::from_iter(names).join(", ");
     let query = if names.is_empty() { names } else { format!(", with query parameters [{names}]") };

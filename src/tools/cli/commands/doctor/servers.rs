@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use super::verdict::Verdict;
 use super::{Findings, POLL_INTERVAL, http, kafka};
-use crate::config::{Api, Discovery, Settings};
+use crate::config::{Discovery, Settings};
 use crate::outputs::transport::Poller;
 use crate::outputs::transport::host::authority;
 use crate::pipeline::credentials::{CredentialReloader, Keyring};
@@ -146,7 +146,7 @@ fn resolve(findings: &mut Findings, server: &Server) -> Vec<SocketAddr> {
 
 fn request(probe: &Probe<'_>, connection: &mut Connection) -> Result<Verdict> {
     let scheme = probe.settings.target.scheme;
-    match Api::of(scheme) {
+    match scheme.api {
         Some(api) => http::check(probe, connection, api),
         None if scheme.is_numbered => kafka::check(probe, connection),
         None => syslog(connection).map_err(|error| probe.mismatch(error)),
