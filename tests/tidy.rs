@@ -125,7 +125,7 @@ const UNSAFE_IN: &[&str] = &[
 
 /// Where rustls's certificate verification may be replaced.
 const VERIFIERS_IN: &[&str] =
-    &["src/outputs/transport/tls/config.rs", "src/outputs/transport/tls/unverified.rs"];
+    &["src/outputs/transport/tls/config.rs", "src/outputs/transport/tls/verifier.rs"];
 /// Written in two pieces, so that this file passes its own check.
 const VERIFIERS: &[&str] = &[concat!("ServerCert", "Verifier"), concat!("danger", "ous()")];
 

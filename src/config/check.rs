@@ -229,6 +229,7 @@ fn check_tls(settings: &Settings) -> Result<(), ConfigError> {
         ("tls.certificate_file", shown(&tls.certificate_file)),
         ("tls.key_file", shown(&tls.key_file)),
         ("tls.server_name", tls.server_name.clone()),
+        ("tls.verify_name", (!tls.verify_name).then(|| "false".to_owned())),
         (
             "tls.insecure_skip_verification",
             tls.insecure_skip_verification.then(|| "true".to_owned()),
@@ -267,6 +268,11 @@ fn check_tls(settings: &Settings) -> Result<(), ConfigError> {
             ("tls.insecure_skip_verification", true),
             ("tls.ca_file", authorities.display()),
             "the CA file would be ignored; remove one of the two options",
+        ),
+        None if !tls.verify_name => contradiction(
+            ("tls.verify_name", false),
+            ("tls.ca_file", "(unset)"),
+            "anyone can get a certificate from a public CA; set tls.ca_file to the servers' own CA",
         ),
         Some(_) | None => Ok(()),
     }

@@ -201,7 +201,7 @@ impl Rules<'_> {
             "sasl.extensions" => !self.has_any(&TOKENS),
             "sasl.insecure_cleartext" => !self.has_secret_for_any_url(),
             "tls.certificate_file" => !self.has_any(&["tls.key_file"]),
-            "tls.key_file" | "tls.insecure_skip_verification" => true,
+            "tls.key_file" | "tls.verify_name" | "tls.insecure_skip_verification" => true,
             "http.request_bytes_max" => false,
             _ => matches!(given.spec.group, "SASL" | "HTTP"),
         };

@@ -81,7 +81,8 @@ such as `rotate.bytes` for Kafka or `sasl.mechanism` for a file. An inherited `t
 an error for a server without TLS.
 
 It never inherits `http.path` and `http.query`. It inherits credentials, `http.headers`, `standby`,
-`discovery.file`, `tls.insecure_skip_verification` and `sasl.insecure_cleartext` only if the two URLs
+`discovery.file`, `tls.verify_name`, `tls.insecure_skip_verification` and `sasl.insecure_cleartext`
+only if the two URLs
 share a host and port. A warning names those that it does not inherit. Options that are set outside
 a URL apply to any URL, and such a credential also keeps the replaced URL's user name and
 `sasl.insecure_cleartext`.
@@ -184,7 +185,7 @@ pub const SECTIONS: &[Section] = &[
         introduction: "Append `+tls` to the scheme to enable TLS. See docs/security.md for examples.",
         common: &[
             "tls.ca_file", "tls.certificate_file", "tls.key_file", "tls.server_name",
-            "tls.insecure_skip_verification",
+            "tls.verify_name", "tls.insecure_skip_verification",
         ],
         tuning: &["credentials.reload_interval"],
     },

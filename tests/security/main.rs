@@ -11,6 +11,8 @@ mod support;
 mod authentication;
 mod bad_peers;
 mod bad_server;
+mod openssl;
+mod private_certificates;
 mod rotation;
 mod secrets;
 

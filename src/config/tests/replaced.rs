@@ -98,6 +98,13 @@ fn a_secret_that_is_set_on_its_own_applies_to_any_url() {
 }
 
 #[test]
+fn the_names_of_other_servers_are_verified() {
+    for config in replacements("https://a/t?tls.ca_file=/ca&tls.verify_name=false", "https://b/t") {
+        assert!(assert_means(&config, "https://b/t?tls.ca_file=/ca").contains("tls.verify_name"));
+    }
+}
+
+#[test]
 fn a_waiver_of_security_applies_only_to_the_same_servers() {
     for option in ["tls.insecure_skip_verification", "sasl.insecure_cleartext"] {
         let old = format!("https://a/t?{option}=true");

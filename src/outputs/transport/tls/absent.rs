@@ -5,7 +5,7 @@ use std::io::IoSlice;
 
 use mio::net::TcpStream;
 
-use crate::outputs::transport::tls::{Material, TlsError};
+use crate::outputs::transport::tls::{Material, TlsError, Verification};
 
 #[derive(Clone, Debug)]
 pub enum Connector {}
@@ -17,7 +17,7 @@ pub enum Acceptor {}
 pub enum Session {}
 
 impl Connector {
-    pub fn new(_material: &Material, _is_insecure: bool) -> Result<Self, TlsError> {
+    pub fn new(_material: &Material, _verification: Verification) -> Result<Self, TlsError> {
         Err(TlsError::NotBuilt)
     }
 

@@ -11,8 +11,7 @@
 //! * A stream that ends without `close_notify` is an error.
 //! * Dropping a session writes nothing, so a forked child cannot end its parent's connections.
 //!
-//! A server certificate without a subjectAltName, or marked as a CA, is accepted only if it is
-//! itself in `tls.ca_file`.
+//! `verifier` has the rules for a server's certificate.
 //!
 //! logdrive supports TLS 1.2 and 1.3 with AES-GCM or ChaCha20-Poly1305, and key exchange over the
 //! post-quantum hybrid X25519MLKEM768 or over X25519, P-256 or P-384. Keys are RSA (2,048 to 4,096
@@ -26,11 +25,17 @@ use crate::outputs::transport::private_file::Unreadable;
 #[cfg(not(feature = "tls"))]
 mod absent;
 #[cfg(feature = "tls")]
+mod bundle;
+#[cfg(feature = "tls")]
+mod certificate;
+#[cfg(feature = "tls")]
 mod config;
 #[cfg(feature = "tls")]
 mod defect;
 #[cfg(feature = "tls")]
 mod explain;
+#[cfg(feature = "tls")]
+mod identity;
 mod material;
 #[cfg(feature = "tls")]
 mod pem;
@@ -41,7 +46,7 @@ mod session;
 #[cfg(test)]
 mod tests;
 #[cfg(feature = "tls")]
-mod unverified;
+mod verifier;
 
 #[cfg(not(feature = "tls"))]
 use absent as config;
@@ -60,6 +65,19 @@ pub(crate) const TLS_BUFFER_BYTES_MAX: usize = 256 << 10;
 const AUTHORITIES: &str = "CA bundle";
 const CERTIFICATE: &str = "certificate";
 const KEY: &str = "key";
+
+/// What a client checks in a server's certificate.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Verification {
+    /// The name, and the CA against the CA file or, without one, the system's roots.
+    Full,
+    /// Like `Full`, but the system's roots are trusted beside the CA file.
+    WithSystemRoots,
+    /// The CA against the CA file, but not the name.
+    WithoutName,
+    /// Nothing.
+    Off,
+}
 
 /// Why TLS could not be set up. The message never contains key material.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]

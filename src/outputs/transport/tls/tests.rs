@@ -15,7 +15,7 @@ use rcgen::{
 use zeroize::Zeroizing;
 
 use crate::outputs::transport::tls::{
-    Acceptor, Connector, Files, Identity, Material, TlsError, pem,
+    Acceptor, Connector, Files, Identity, Material, TlsError, Verification, pem,
 };
 use crate::outputs::transport::{Socket, SocketOptions};
 
@@ -58,12 +58,12 @@ fn one_sided(material: Material, name: &str) -> io::Result<(Socket, Socket)> {
 fn pair_of(ours: &Material, theirs: &Material, name: &str) -> io::Result<(Socket, Socket)> {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let mut client = Socket::connect(listener.local_addr().unwrap(), &OPTIONS).unwrap();
-    client.encrypt(Connector::new(ours, false).unwrap().start(name).unwrap());
+    client.encrypt(Connector::new(ours, Verification::Full).unwrap().start(name).unwrap());
     let (accepted, _) = listener.accept().unwrap();
     accepted.set_nonblocking(true).unwrap();
     let mut server = Socket::accepted(mio::net::TcpStream::from_std(accepted));
     server.encrypt(Acceptor::new(theirs).unwrap().start().unwrap());
-    let (mut client_stands, mut server_stands) = (false, false);
+    let (mut client_stands, mut server_stands) = (false, Verification::Full);
     while !(client_stands && server_stands) {
         client_stands = client_stands || client.connected()?;
         server_stands = server_stands || server.connected()?;
@@ -97,7 +97,7 @@ fn end(socket: &mut Socket) -> io::Result<usize> {
 fn bytes_arrive_in_order_through_buffers_that_are_full() {
     let (mut client, mut server) = pair(&material(), "localhost").unwrap();
     let sent: Vec<u8> = (0..8_000_000u32).map(|n| (n % 251) as u8).collect();
-    let (mut from, mut received, mut was_full) = (0, Vec::new(), false);
+    let (mut from, mut received, mut was_full) = (0, Vec::new(), Verification::Full);
     let mut buffer = [0; 65_536];
     while received.len() < sent.len() {
         // As much as the kernel takes, so that it is often full.
@@ -229,12 +229,13 @@ fn errors_name_the_invalid_file_without_quoting_it() {
         (with(&mine.certificates, canary), "the key cannot be used"),
         (Material { authorities: Some(b"none".to_vec()), identity: None }, "CA bundle"),
     ] {
-        let error = Connector::new(&material, false).map(drop).unwrap_err().to_string();
+        let error =
+            Connector::new(&material, Verification::Full).map(drop).unwrap_err().to_string();
         assert!(error.contains(expected) && !error.contains("canary"), "{error}");
         assert!(Acceptor::new(&material).is_err());
         assert!(!format!("{material:?}").contains("PRIVATE"));
     }
-    let connector = Connector::new(&good, false).unwrap();
+    let connector = Connector::new(&good, Verification::Full).unwrap();
     let refused = connector.start("no name").map(drop).unwrap_err();
     assert_eq!(refused, TlsError::ServerName("no name".to_owned()));
 }
@@ -254,11 +255,15 @@ fn common_file_formats_are_accepted_and_others_are_named_in_the_error() {
         (joined.as_bytes(), "on its own line"),
         (good.key.as_slice(), "a private key, but no certificate"),
         (pkcs12.as_slice(), "openssl pkcs12"),
+        (b"\xfe\xed\xfe\xed\0\0\0\x02", "keytool -list -rfc"),
+        (text.replace("CERTIFICATE", "TRUSTED CERTIFICATE").as_bytes(), "openssl x509"),
+        (text.replace("CERTIFICATE", "PKCS7").as_bytes(), "openssl pkcs7"),
     ] {
         assert!(pem::certificates(file).unwrap_err().contains(words), "{words}");
     }
     let encrypted = b"-----BEGIN ENCRYPTED PRIVATE KEY-----\n";
     assert!(pem::key(encrypted).unwrap_err().contains("openssl pkey"));
+    assert!(pem::key(b"\xfe\xed\xfe\xed").unwrap_err().contains("keytool -importkeystore"));
 
     let files = Files { authorities: None, identity: Some(("a.pem".into(), "a.key".into())) };
     let identity = Identity { key: Zeroizing::new(encrypted.to_vec()), ..good };

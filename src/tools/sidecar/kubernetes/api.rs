@@ -25,7 +25,7 @@ use super::Kubernetes;
 use super::metadata::ObjectMeta;
 use crate::outputs::transport::host::authority;
 use crate::outputs::transport::private_file::{self, Unreadable};
-use crate::outputs::transport::tls::{Connector, Files, TlsError};
+use crate::outputs::transport::tls::{Connector, Files, TlsError, Verification};
 
 /// The time limit of the TCP handshake, and of the TLS handshake.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -161,7 +161,8 @@ impl ApiServer {
 
     fn connector(&self) -> Result<TlsConnector, ApiError> {
         let files = Files { authorities: Some(self.credentials.join("ca.crt")), identity: None };
-        let connector = Connector::new(&files.read()?, false).map_err(|it| files.locate(it))?;
+        let connector =
+            Connector::new(&files.read()?, Verification::Full).map_err(|it| files.locate(it))?;
         Ok(connector.into_config().into())
     }
 }

@@ -18,12 +18,15 @@ mod suites;
 mod tests;
 mod verification;
 
+pub(super) use signing::load_key;
+pub(super) use verification::ALGORITHMS;
+
 /// Returns the provider. Its lists are in the order of our preference.
 pub(super) fn provider() -> CryptoProvider {
     CryptoProvider {
         cipher_suites: suites::ALL.to_vec(),
         kx_groups: vec![&hybrid::X25519MlKem768, &ecdh::X25519, &ecdh::P256, &ecdh::P384],
-        signature_verification_algorithms: verification::ALGORITHMS,
+        signature_verification_algorithms: ALGORITHMS,
         secure_random: &Random,
         key_provider: &signing::KeyLoader,
     }

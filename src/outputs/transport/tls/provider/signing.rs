@@ -10,10 +10,16 @@ use rustls::crypto::KeyProvider;
 use rustls::pki_types::{AlgorithmIdentifier, PrivateKeyDer, SubjectPublicKeyInfoDer, alg_id};
 use rustls::sign::{Signer, SigningKey, public_key_to_spki};
 use rustls::{Error, SignatureAlgorithm, SignatureScheme};
+use x509_cert::der::asn1::AnyRef;
+use x509_cert::der::{Decode, Tag, Tagged};
+use x509_cert::spki::SubjectPublicKeyInfoRef;
 use zeroize::Zeroizing;
 
 const UNSUPPORTED: &str = "it is damaged or of an unsupported type; use RSA with 2,048 to 4,096 \
     bits, ECDSA with P-256 or P-384, or Ed25519";
+/// A mismatched key is often caused by a chain in the wrong order.
+const OTHER_KEY: &str =
+    "it does not match the first certificate in the chain, which must be the leaf";
 
 /// In the order of our preference. For TLS 1.3, rustls offers only those with PSS.
 static RSA_SCHEMES: [(SignatureScheme, &dyn RsaEncoding); 6] = [
@@ -43,16 +49,33 @@ pub(super) struct KeyLoader;
 
 impl KeyProvider for KeyLoader {
     fn load_private_key(&self, der: PrivateKeyDer<'static>) -> Result<Arc<dyn SigningKey>, Error> {
-        let der = Zeroizing::new(der);
-        let bytes = der.secret_der();
-        let key = match *der {
-            PrivateKeyDer::Pkcs1(_) => RsaKeyPair::from_der(bytes).ok().map(Key::rsa),
-            PrivateKeyDer::Sec1(_) => CURVES.iter().find_map(|curve| curve.load_sec1(bytes)),
-            PrivateKeyDer::Pkcs8(_) => Key::from_pkcs8(bytes),
-            _ => None,
-        };
+        let key = Key::parse(&Zeroizing::new(der));
         Ok(Arc::new(key.ok_or_else(|| Error::General(UNSUPPORTED.to_owned()))?))
     }
+}
+
+/// Loads a private key, and checks that `public`, from its certificate, belongs to it.
+pub(crate) fn load_key(
+    private: PrivateKeyDer<'static>,
+    public: &SubjectPublicKeyInfoDer<'_>,
+) -> Result<Arc<dyn SigningKey>, &'static str> {
+    let private = Zeroizing::new(private);
+    let key = match Key::parse(&private) {
+        Some(key) => key,
+        None => Key::with_point_of(&private, public)?,
+    };
+
+    if key.public_key().as_ref() != Some(public) {
+        return Err(OTHER_KEY);
+    }
+    Ok(Arc::new(key))
+}
+
+/// Returns the first octet string in a sequence. That is the SEC1 key within PKCS#8, and the
+/// private scalar within a SEC1 key.
+fn private_part(der: &[u8]) -> Option<&[u8]> {
+    let fields = Vec::<AnyRef<'_>>::from_der(der).ok()?;
+    fields.into_iter().find(|field| field.tag() == Tag::OctetString).map(AnyRef::value)
 }
 
 #[derive(Debug)]
@@ -97,6 +120,39 @@ enum Key {
 }
 
 impl Key {
+    fn parse(der: &PrivateKeyDer<'_>) -> Option<Self> {
+        let bytes = der.secret_der();
+        match der {
+            PrivateKeyDer::Pkcs1(_) => RsaKeyPair::from_der(bytes).ok().map(Self::rsa),
+            PrivateKeyDer::Sec1(_) => CURVES.iter().find_map(|curve| curve.load_sec1(bytes)),
+            PrivateKeyDer::Pkcs8(_) => Self::from_pkcs8(bytes),
+            _ => None,
+        }
+    }
+
+    /// Loads an ECDSA key that lacks its public point, as Java's do. *ring* requires the point, and
+    /// checks that it belongs to the key.
+    fn with_point_of(
+        private: &PrivateKeyDer<'_>,
+        public: &SubjectPublicKeyInfoDer<'_>,
+    ) -> Result<Self, &'static str> {
+        let sec1 = match private {
+            PrivateKeyDer::Sec1(_) => Some(private.secret_der()),
+            _ => private_part(private.secret_der()),
+        };
+        let scalar = sec1.and_then(private_part).ok_or(UNSUPPORTED)?;
+
+        let parsed = SubjectPublicKeyInfoRef::from_der(public).map_err(|_| UNSUPPORTED)?;
+        let point = parsed.subject_public_key.raw_bytes();
+        let curve = CURVES.iter().find(|curve| public_key_to_spki(&curve.id, point) == *public);
+        let curve = curve.ok_or(UNSUPPORTED)?;
+
+        let random = SystemRandom::new();
+        let pair =
+            EcdsaKeyPair::from_private_key_and_public_key(curve.ecdsa, scalar, point, &random);
+        Ok(Self::Ecdsa(Arc::new(pair.map_err(|_| OTHER_KEY)?), curve))
+    }
+
     fn rsa(pair: RsaKeyPair) -> Self {
         Self::Rsa(Arc::new(pair))
     }
@@ -127,7 +183,7 @@ impl SigningKey for Key {
         if offered.contains(&signer.scheme()) { Some(Box::new(signer)) } else { None }
     }
 
-    /// rustls compares the result with the certificate.
+    /// [`load_key`] compares the result with the certificate.
     fn public_key(&self) -> Option<SubjectPublicKeyInfoDer<'_>> {
         Some(match self {
             Self::Rsa(pair) => public_key_to_spki(&alg_id::RSA_ENCRYPTION, pair.public_key()),

@@ -360,7 +360,7 @@ impl CredentialSource {
     }
 
     fn connector_of(&self, material: &Material) -> Result<Connector, TlsError> {
-        let connector = Connector::new(material, self.tls.insecure_skip_verification);
+        let connector = Connector::new(material, self.tls.verification());
         connector.map_err(|error| self.files().locate(error))
     }
 
