@@ -66,7 +66,20 @@ const FORBIDDEN: &[(&str, &[&str])] = &[
 /// The order within a folder, lowest first: (folder, entries). Of that folder, a listed entry may
 /// use only the entries before it. The other entries and the items of `mod.rs` are above them all.
 const INNER_LAYERS: &[(&str, &[&str])] = &[
-    ("pipeline", &["losses", "shared", "encode", "direct", "sender", "batcher", "recovery"]),
+    (
+        "pipeline",
+        &[
+            "losses",
+            "shared",
+            "encode",
+            "direct",
+            "backoff",
+            "credentials",
+            "sender",
+            "batcher",
+            "recovery",
+        ],
+    ),
     ("client", &["level_filters", "flush", "to_value", "site", "lifecycle", "logger"]),
     (
         "client/logger",

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use crate::config::http_url::HttpUrl;
+use crate::config::proxy_variables::ENVIRONMENT;
 use crate::config::target::{is_place, parse_hosts, parse_proxy};
 use crate::config::value::{Accepts, Kind};
 use crate::config::{endpoint, headers};
@@ -71,7 +73,21 @@ pub(super) const HTTP_HEADERS: Kind = Kind::Text(
 );
 
 pub(super) const PROXY: Kind =
-    Kind::Text("`http://host:port`, without credentials", |text| parse_proxy(text).is_some());
+    Kind::Text("`http://host:port`, without credentials, or `environment`", |text| {
+        text.trim() == ENVIRONMENT || parse_proxy(text).is_some()
+    });
+
+/// The URL is stored with the spool, so its query must not hold a secret.
+pub(super) const TOKEN_URL: Kind =
+    Kind::Text("an http or https URL, without credentials", |text| {
+        let mut names = text.split(['?', '&']).skip(1).filter_map(|pair| pair.split('=').next());
+        HttpUrl::parse(text).is_some() && !names.any(headers::is_credential)
+    });
+
+pub(super) const OAUTH_PARAMETER: Kind =
+    Kind::Text("1 to 2048 bytes without control characters", |text| {
+        (1..=2048).contains(&text.len()) && !text.contains(char::is_control)
+    });
 
 /// Accepts SASL OAUTHBEARER extensions, as defined in RFC 7628, section 3.1.
 pub(super) const SASL_EXTENSIONS: Kind = Kind::Text(

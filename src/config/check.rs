@@ -29,6 +29,7 @@ pub(super) fn check(settings: &Settings) -> Result<(), ConfigError> {
     check_times(settings)?;
     check_session(settings)?;
     check_tls(settings)?;
+    check_oauth(settings)?;
     check_sasl(settings)?;
     check_scheme(settings)?;
     check_http_credentials(settings)?;
@@ -224,8 +225,9 @@ fn check_session(settings: &Settings) -> Result<(), ConfigError> {
 fn check_tls(settings: &Settings) -> Result<(), ConfigError> {
     let tls = &settings.tls;
     let shown = |path: &Option<PathBuf>| path.as_ref().map(|path| path.display().to_string());
+    let has_tls_issuer = settings.sasl.token_endpoint().is_some_and(|url| url.is_tls);
     let given = [
-        ("tls.ca_file", shown(&tls.ca_file)),
+        ("tls.ca_file", shown(&tls.ca_file).filter(|_| !has_tls_issuer)),
         ("tls.certificate_file", shown(&tls.certificate_file)),
         ("tls.key_file", shown(&tls.key_file)),
         ("tls.server_name", tls.server_name.clone()),
@@ -264,7 +266,7 @@ fn check_tls(settings: &Settings) -> Result<(), ConfigError> {
         }
     }
     match &tls.ca_file {
-        Some(authorities) if tls.insecure_skip_verification => contradiction(
+        Some(authorities) if tls.insecure_skip_verification && !has_tls_issuer => contradiction(
             ("tls.insecure_skip_verification", true),
             ("tls.ca_file", authorities.display()),
             "the CA file would be ignored; remove one of the two options",
@@ -276,6 +278,41 @@ fn check_tls(settings: &Settings) -> Result<(), ConfigError> {
         ),
         Some(_) | None => Ok(()),
     }
+}
+
+fn check_oauth(settings: &Settings) -> Result<(), ConfigError> {
+    let sasl = &settings.sasl;
+    let others = ("sasl.*", "(current values)");
+    let has_assertion = sasl.assertion_file.is_some();
+    let Some(url) = sasl.token_endpoint() else {
+        if has_assertion || sasl.scope.is_some() || sasl.audience.is_some() {
+            let advice = "sasl.assertion_file, sasl.scope and sasl.audience require sasl.token_url";
+            return contradiction(("sasl.token_url", "(unset)"), others, advice);
+        }
+        return Ok(());
+    };
+
+    let option = "sasl.token_url";
+    if !cfg!(feature = "http") {
+        return Err(ConfigError::NotBuilt { option, value: "https://", feature: "http" });
+    }
+
+    let secrets = [sasl.password_file.is_some(), sasl.password_variable.is_some(), has_assertion];
+    let advice = if sasl.mechanism != SaslMechanism::OauthBearer {
+        "set sasl.mechanism=oauthbearer"
+    } else if sasl.token_file.is_some() || sasl.token_command.is_some() {
+        "set only one of sasl.token_url, sasl.token_file and sasl.token_command"
+    } else if secrets.iter().filter(|is_set| **is_set).count() != 1 {
+        "set exactly one of sasl.password_file, sasl.password_variable and sasl.assertion_file"
+    } else if sasl.username.is_none() && !has_assertion {
+        "set sasl.username to the client ID"
+    } else if !url.is_tls && !url.is_loopback() && !sasl.insecure_cleartext {
+        "the client secret would be sent unencrypted; use https, or set \
+         sasl.insecure_cleartext=true on a trusted network"
+    } else {
+        return Ok(());
+    };
+    contradiction((option, url), others, advice)
 }
 
 fn check_sasl(settings: &Settings) -> Result<(), ConfigError> {
@@ -298,8 +335,11 @@ fn check_sasl(settings: &Settings) -> Result<(), ConfigError> {
         {
             "set sasl.username and exactly one of sasl.password_file and sasl.password_variable"
         }
-        SaslMechanism::OauthBearer if has_user || passwords > 0 || tokens != 1 => {
-            "set exactly one of sasl.token_file and sasl.token_command, and no user or password"
+        SaslMechanism::OauthBearer
+            if sasl.token_url.is_none() && (has_user || passwords > 0 || tokens != 1) =>
+        {
+            "set exactly one of sasl.token_file and sasl.token_command, and no user or password; \
+             or set sasl.token_url"
         }
         SaslMechanism::Plain | SaslMechanism::OauthBearer
             if !settings.target.tls && !sasl.insecure_cleartext =>

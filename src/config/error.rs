@@ -151,13 +151,18 @@ pub(super) fn nearest<'a>(name: &str, known: impl Iterator<Item = &'a str>) -> O
 const EXCERPT_CHARS_MAX: usize = 120;
 
 /// Kafka producer properties, and the options that replace them.
-const EQUIVALENTS: [(&str, &str); 10] = [
+const EQUIVALENTS: [(&str, &str); 15] = [
     ("batch.size", "batch.bytes"),
     ("bootstrap.servers", "url"),
     ("buffer.memory", "spool.bytes_max"),
     ("compression.type", "codec"),
     ("enable.idempotence", "idempotence"),
     ("linger.ms", "linger"),
+    ("sasl.oauthbearer.assertion.file", "sasl.assertion_file"),
+    ("sasl.oauthbearer.client.id", "sasl.username"),
+    ("sasl.oauthbearer.extensions", "sasl.extensions"),
+    ("sasl.oauthbearer.scope", "sasl.scope"),
+    ("sasl.oauthbearer.token.endpoint.url", "sasl.token_url"),
     ("ssl.ca.location", "tls.ca_file"),
     ("ssl.certificate.location", "tls.certificate_file"),
     ("ssl.key.location", "tls.key_file"),

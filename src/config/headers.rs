@@ -43,7 +43,7 @@ const RESERVED: &[&str] = &[
 
 /// Whether a header or query parameter of this name holds a credential.
 #[inline(never)]
-pub(super) fn is_credential(name: &str) -> bool {
+pub(crate) fn is_credential(name: &str) -> bool {
     let words = ["auth", "cookie", "honeycomb-team", "key", "passw", "secret", "token"];
     name == "sig" || contains_any(name, &words)
 }

@@ -21,7 +21,8 @@ use crate::config::value::Confidential;
 use crate::config::{Config, ConfigSource, URL, additional, check, url};
 use crate::outputs::transport::host::authority;
 
-const PASSWORDS: [&str; 2] = ["sasl.password_file", "sasl.password_variable"];
+const PASSWORDS: [&str; 3] =
+    ["sasl.password_file", "sasl.password_variable", "sasl.assertion_file"];
 const TOKENS: [&str; 2] = ["sasl.token_file", "sasl.token_command"];
 const PROXY_PASSWORDS: [&str; 2] = ["proxy.password_file", "proxy.password_variable"];
 
@@ -197,8 +198,10 @@ impl Rules<'_> {
             }
             name if PROXY_PASSWORDS.contains(&name) => return !self.trusts_proxy(origin),
             "sasl.mechanism" => !self.has_any(&PASSWORDS) && !self.has_any(&TOKENS),
-            "sasl.username" => !self.has_any(&PASSWORDS),
-            "sasl.extensions" => !self.has_any(&TOKENS),
+            "sasl.username" | "sasl.token_url" | "sasl.scope" | "sasl.audience" => {
+                !self.has_any(&PASSWORDS)
+            }
+            "sasl.extensions" => !self.has_any(&TOKENS) && !self.has_any(&["sasl.token_url"]),
             "sasl.insecure_cleartext" => !self.has_secret_for_any_url(),
             "tls.certificate_file" => !self.has_any(&["tls.key_file"]),
             "tls.key_file" | "tls.verify_name" | "tls.insecure_skip_verification" => true,

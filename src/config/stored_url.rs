@@ -13,6 +13,7 @@ use crate::config::destination::StoredUrl;
 use crate::config::headers::{HeaderTemplate, SecretSource, is_credential, selects_tenant};
 use crate::config::option::{COMMAND, Given};
 use crate::config::percent::decode;
+use crate::config::proxy_variables::ENVIRONMENT;
 use crate::config::settings::Settings;
 use crate::config::table::OPTIONS;
 use crate::config::value::Kind;
@@ -46,6 +47,8 @@ pub(super) fn of(settings: &Settings, given: &Given) -> StoredUrl {
     }
     if let Some((host, port)) = settings.proxy.address() {
         push(&mut text, PROXY, &format!("http://{}", authority(&host, port)));
+    } else if settings.proxy.follows_environment() {
+        push(&mut text, PROXY, ENVIRONMENT);
     }
     let mut withheld = Vec::new();
     for option in WITHHELD.into_iter().filter(|option| is_set(option, settings)) {
@@ -200,6 +203,8 @@ mod tests {
             "http://h:8123/?query=INSERT%20INTO%20logs%20FORMAT%20JSONEachRow&codec=none",
             "elasticsearch://h/orders-{date}?pipeline=geo",
             "receivers://a/t?standby=s",
+            "https://h/t?sasl.mechanism=oauthbearer&sasl.token_url=https://i/token?p=a%26q=b\
+             &sasl.assertion_file=/jwt&sasl.scope=a b&sasl.audience=c&proxy.url=environment",
             "syslog://h/app?syslog.format=rfc3164",
             "file:///a%20b/%C3%A9%3F.log?rotate.interval=1d&rotate.pattern=old/%Y-%m-%d.log\
              &layout={time:%H:%M} {message}&file.mode=640",

@@ -42,7 +42,11 @@ pub(super) fn parse(url: &str) -> Result<Url, ConfigError> {
         let (topic, request) = Default::default();
         return Ok(Url { target, place: Some(place), topic, request, parameters });
     }
-    let [scheme, authority, path, query] = split(url)?;
+    // Heroku's `KAFKA_URL` repeats the scheme for each broker.
+    let repeats =
+        if base.starts_with("kafka+ssl://") { base.matches(NEXT_BROKER).count() } else { 0 };
+    let url = url.replacen(NEXT_BROKER, ",", repeats);
+    let [scheme, authority, path, query] = split(&url)?;
     let (target, is_prefixed) = parse_target(scheme, authority, path)?;
     let (topic, options, request) = match target.scheme.api {
         Some(api) => {
@@ -145,6 +149,7 @@ fn parse_target(scheme: &str, authority: &str, path: &str) -> Result<(Target, bo
     let lower = scheme.to_ascii_lowercase();
     let (name, tls, is_prefixed) = match (lower.as_str(), lower.split_once('+')) {
         ("http" | "https", _) if endpoint::is_otlp(path) => ("otlp", lower == "https", true),
+        ("kafka+ssl", _) => ("kafka", true, false),
         ("https", _) => ("http", true, false),
         (_, Some((name, "tls"))) => (name, true, false),
         (_, Some((name, web @ ("http" | "https")))) if takes_base_url(name) => {
@@ -204,6 +209,7 @@ fn problem<T>(text: String) -> Result<T, ConfigError> {
     Err(ConfigError::Url(text))
 }
 
+const NEXT_BROKER: &str = ",kafka+ssl://";
 const URL_BYTES_MAX: usize = 64 << 10;
 
 /// Splits a query into logdrive's options and the server's parameters.
@@ -283,12 +289,13 @@ mod tests {
         for (url, name, tls) in [
             ("kafka://h/t", "kafka", false),
             ("kafka+tls://h/t", "kafka", true),
+            ("kafka+ssl://a:9096,kafka+ssl://b:9096/t", "kafka", true),
             ("Receivers+TLS://h/t", "receivers", true),
         ] {
             let target = parse(url).unwrap().target;
             assert_eq!((target.scheme.name, target.tls), (name, tls), "{url}");
         }
-        let known = message("kafka+ssl://h/t");
+        let known = message("kafka+sasl://h/t");
         assert!(
             known.contains("kafka, receivers, syslog") && known.contains("optionally with +tls")
         );

@@ -15,6 +15,8 @@ pub struct HttpOptions {
     pub secrets: Vec<Secret>,
     /// Whether connections use TLS.
     pub is_tls: bool,
+    /// Whether the token comes from an OAuth server, and so is not an API key.
+    pub has_oauth_token: bool,
 }
 
 impl fmt::Debug for HttpOptions {

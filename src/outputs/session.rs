@@ -204,6 +204,12 @@ pub trait Session: Send {
     /// through a slow link. It applies to later requests, and replaces the previous `_extra`.
     fn extend_timeout(&mut self, _extra: Duration) {}
 
+    /// Uses the credentials of `_info` for later requests. Returns false if the protocol can only
+    /// log in on a new connection.
+    fn update_credentials(&mut self, _info: ConnectionInfo<'_>) -> bool {
+        false
+    }
+
     /// Queues a heartbeat, whose response arrives as [`Event::Alive`]. Returns false if the session
     /// has ended.
     fn heartbeat(&mut self, now: Moment) -> bool;

@@ -6,9 +6,9 @@ use std::sync::Arc;
 
 use crate::config::{Settings, SpoolFull};
 use crate::outputs::transport::Poller;
+use crate::pipeline::credentials::CredentialReloader;
 use crate::pipeline::recovery::adoption::Adoption;
 use crate::pipeline::recovery::orphan;
-use crate::pipeline::sender::credentials::CredentialReloader;
 use crate::pipeline::sender::{RejectionMode, Sender, SystemRuntime};
 use crate::pipeline::shared::context::{DestinationContext, SenderWaker};
 use crate::pipeline::shared::flush_tracker::FlushTracker;

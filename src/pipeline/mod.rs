@@ -24,6 +24,7 @@
 //! * `recovery` adopts the slots of dead processes.
 //! * `batcher` moves records from the sources to the spool.
 //! * `sender` delivers the spools to the destination.
+//! * `credentials` loads and renews certificates, passwords and tokens.
 //! * `direct` lets a log call write its line to the local outputs itself.
 //! * `encode` turns records into batches.
 //! * `shared` has the state through which the threads communicate.
@@ -42,10 +43,10 @@ use crate::config::Settings;
 use crate::pipeline::batcher::source::{RecordSource, Rings};
 use crate::pipeline::branch::{Branch, Prepared};
 use crate::pipeline::control::Controlled;
+use crate::pipeline::credentials::CredentialsError;
 use crate::pipeline::flush::Flusher;
 use crate::pipeline::log_files::LogFiles;
 pub(crate) use crate::pipeline::log_files::{HeldLogFiles, rotate_on_open};
-use crate::pipeline::sender::credentials::CredentialsError;
 use crate::pipeline::shared::prepare;
 use crate::pipeline::shared::warnings::Warnings;
 use crate::pipeline::stop::{Stopping, StoppingDestination};
@@ -62,9 +63,11 @@ use crate::sys::memory::mapping::Mapping;
 use crate::sys::signal::signals;
 
 mod assembly;
+mod backoff;
 mod batcher;
 mod branch;
 pub(crate) mod control;
+pub(crate) mod credentials;
 mod direct;
 mod encode;
 pub(crate) mod flush;
@@ -87,7 +90,7 @@ pub use crate::pipeline::sender::Sequence;
 pub(crate) use crate::pipeline::sender::dead_letters::{
     ACTIVE_SEGMENT, DEAD_LETTERS_DIR, REJECTED_HEADER,
 };
-pub(crate) use crate::pipeline::sender::{credentials, hosts, load_balancer};
+pub(crate) use crate::pipeline::sender::{hosts, load_balancer};
 pub(crate) use crate::pipeline::shared::advice;
 pub(crate) use crate::pipeline::shared::prepare::{DISK_SPOOL_BYTES, Volume};
 #[cfg(all(test, feature = "receiver"))]

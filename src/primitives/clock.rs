@@ -154,6 +154,12 @@ impl Clock {
     }
 }
 
+/// The wall-clock time in Unix milliseconds, for callers without a [`Clock`].
+#[allow(clippy::disallowed_methods, reason = "this module is the reader of clocks")]
+pub(crate) fn wall_ms() -> i64 {
+    unix_ms(SystemTime::now())
+}
+
 /// Returns `time` in Unix milliseconds, or 0 if it is before 1970.
 pub(crate) fn unix_ms(time: SystemTime) -> i64 {
     let since = time.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();

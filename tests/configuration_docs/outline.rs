@@ -195,7 +195,8 @@ pub const SECTIONS: &[Section] = &[
             or a command.",
         common: &[
             "sasl.mechanism", "sasl.username", "sasl.password_file", "sasl.password_variable",
-            "sasl.token_file", "sasl.token_command", "sasl.extensions", "sasl.insecure_cleartext",
+            "sasl.token_file", "sasl.token_command", "sasl.token_url", "sasl.assertion_file",
+            "sasl.scope", "sasl.audience", "sasl.extensions", "sasl.insecure_cleartext",
         ],
         tuning: &[],
     },

@@ -19,9 +19,9 @@ const REDACTED_BYTES_MIN: usize = 4;
 /// match.
 const RUN_BYTES_MIN: usize = 6;
 
-/// The parts of a request head that are constant for one connection.
+/// The parts of a request head that are constant until the credentials change.
 pub(crate) struct Head {
-    options: HttpOptions,
+    pub(super) options: HttpOptions,
     /// Header lines, each ending in CRLF.
     lines: Zeroizing<Vec<u8>>,
     has_content_type: bool,
@@ -37,6 +37,7 @@ impl Head {
         token_kind: &str,
         info: &ConnectionInfo<'_>,
     ) -> Result<Self, Broken> {
+        let token_kind = if options.has_oauth_token { "Bearer" } else { token_kind };
         let custom = info.headers;
         let is_custom = |name: &str| custom.iter().any(|it| it.name.eq_ignore_ascii_case(name));
         let mut secrets = options.secrets.clone();

@@ -20,8 +20,8 @@ pub(crate) use crate::outputs::http::part::Part;
 pub(crate) use crate::outputs::http::response::Response;
 pub(crate) use crate::outputs::http::status::Reply;
 use crate::outputs::session::{
-    Answer, BatchInfo, Broken, Connect, Event, Fault, Options, Outgoing, Rejected, Room, Session,
-    Source,
+    Answer, BatchInfo, Broken, Connect, ConnectionInfo, Event, Fault, Options, Outgoing, Rejected,
+    Room, Session, Source,
 };
 use crate::outputs::transmit::{Included, Job, Transmit, TransmitBatch};
 use crate::primitives::ids::Moment;
@@ -74,6 +74,7 @@ pub(crate) fn connect(options: &Options, service: impl Service + 'static) -> Con
     Box::new(move |info| {
         Ok(Box::new(HttpSession {
             head: Head::new(&http, service.api().token_kind, &info)?,
+            next_head: None,
             service: service.clone(),
             request: None,
             is_closing: false,
@@ -89,6 +90,8 @@ pub(crate) fn connect(options: &Options, service: impl Service + 'static) -> Con
 struct HttpSession {
     service: Arc<dyn Service>,
     head: Head,
+    /// Replaces `head` at the next request. Until then, a response may quote the old credentials.
+    next_head: Option<Head>,
     request: Option<Request>,
     /// Whether the server has closed the connection or announced that it will.
     is_closing: bool,
@@ -196,6 +199,9 @@ impl Session for HttpSession {
 
     fn send(&mut self, _now: Moment, batch: Outgoing<'_>) -> bool {
         let Outgoing { topic, token, header, body_bytes, batches_max, .. } = batch;
+        if let Some(head) = self.next_head.take_if(|_| self.request.is_none()) {
+            self.head = head;
+        }
         let request = self.request.get_or_insert_with(|| Request {
             path: self.head.target(&self.service.path(topic)),
             batches_max,
@@ -214,6 +220,11 @@ impl Session for HttpSession {
             source: batch.source,
         });
         true
+    }
+
+    fn update_credentials(&mut self, info: ConnectionInfo<'_>) -> bool {
+        self.next_head = Head::new(&self.head.options, self.service.api().token_kind, &info).ok();
+        self.next_head.is_some()
     }
 
     fn heartbeat(&mut self, _now: Moment) -> bool {

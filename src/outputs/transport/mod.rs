@@ -4,7 +4,8 @@
 //!
 //! Every write to a socket goes through `nonblocking::send`, which never raises SIGPIPE.
 
-pub(crate) mod command;
+#[cfg(feature = "http")]
+pub(crate) mod blocking;
 pub(crate) mod discovery;
 pub(crate) mod host;
 mod nonblocking;
@@ -13,6 +14,7 @@ pub(crate) mod private_file;
 #[cfg(feature = "http")]
 pub(crate) mod proxy;
 pub(crate) mod resolver;
+pub(crate) mod route;
 pub(crate) mod socket;
 pub(crate) mod tls;
 

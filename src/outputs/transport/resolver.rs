@@ -8,6 +8,7 @@ use std::net::{IpAddr, SocketAddr, ToSocketAddrs};
 use std::sync::Arc;
 
 use crate::outputs::transport::poller::Waker;
+use crate::outputs::transport::route::Route;
 use crate::primitives::ids::EndpointId;
 use crate::primitives::own_thread;
 use crate::sys::sync::mutex::Mutex;
@@ -38,25 +39,25 @@ struct LookupQueue {
 pub(crate) struct Resolver {
     shared: Arc<Mutex<LookupQueue>>,
     waker: Waker,
-    proxy: Option<(String, u16)>,
+    route: Route,
 }
 
 impl Resolver {
     /// Creates a resolver that wakes `waker` after each lookup.
     pub(crate) fn new(waker: Waker) -> Self {
-        Self { shared: Arc::default(), waker, proxy: None }
+        Self { shared: Arc::default(), waker, route: Route::default() }
     }
 
-    /// Makes the resolver return the addresses of `proxy` for every host. The proxy then looks up
-    /// the host itself.
-    pub(crate) fn with_proxy(self, proxy: Option<(String, u16)>) -> Self {
-        Self { proxy, ..self }
+    /// Makes the resolver return the addresses of the proxy for every host behind it. The proxy
+    /// then looks up the host itself.
+    pub(crate) fn with_route(self, route: Route) -> Self {
+        Self { route, ..self }
     }
 
     /// Queues a lookup of `host` without blocking. [`Resolver::answers`] returns the result.
     pub(crate) fn request(&self, endpoint: EndpointId, host: &str, port: u16) {
         let mut shared = self.shared.lock();
-        if self.proxy.is_none()
+        if self.route.proxy_for(host, port).is_none()
             && let Ok(address) = host.parse::<IpAddr>()
         {
             let addresses = Ok(vec![SocketAddr::new(address, port)]);
@@ -75,9 +76,9 @@ impl Resolver {
         if !shared.is_running {
             shared.is_running = true;
             let (state, waker) = (self.shared.clone(), self.waker.clone());
-            let proxy = self.proxy.clone();
+            let route = self.route.clone();
             let started = own_thread::start("logdrive-resolve", move || {
-                resolve_all(&state, &waker, proxy.as_ref());
+                resolve_all(&state, &waker, &route);
             });
             if let Err(error) = started {
                 shared.is_running = false;
@@ -97,7 +98,7 @@ impl Resolver {
     }
 }
 
-fn resolve_all(shared: &Mutex<LookupQueue>, waker: &Waker, proxy: Option<&(String, u16)>) {
+fn resolve_all(shared: &Mutex<LookupQueue>, waker: &Waker, route: &Route) {
     loop {
         let request = {
             let mut shared = shared.lock();
@@ -106,7 +107,7 @@ fn resolve_all(shared: &Mutex<LookupQueue>, waker: &Waker, proxy: Option<&(Strin
             request
         };
         let Some((endpoint, host, port)) = request else { return };
-        let addresses = match proxy {
+        let addresses = match route.proxy_for(&host, port) {
             Some(proxy) => proxy.to_socket_addrs().map_err(|error| {
                 io::Error::new(error.kind(), format!("proxy {}: {error}", proxy.0))
             }),

@@ -56,6 +56,9 @@ pub(crate) struct Summary {
     receivers: Vec<ReceiverStats>,
     /// The last error from receiver discovery, or empty.
     discovery_failure: String,
+    /// Why the credentials cannot be obtained or renewed, or empty.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    credentials_failure: String,
 }
 
 impl Summary {
@@ -84,6 +87,7 @@ impl Summary {
             seconds,
             receivers: sender.receivers.clone(),
             discovery_failure: sender.discovery_failure.clone(),
+            credentials_failure: sender.credentials_failure.clone(),
             ..Self::default()
         };
         summary.add_losses(&losses);
@@ -114,6 +118,7 @@ impl Summary {
         self.bytes_wire += next.bytes_wire;
         self.seconds += next.seconds;
         self.discovery_failure = next.discovery_failure;
+        self.credentials_failure = next.credentials_failure;
         self.add_losses(&next.losses);
 
         for (reason, count) in next.refused {
@@ -175,8 +180,10 @@ impl Summary {
         if self.spool_errors > 0 {
             let _infallible = write!(text, "; spool I/O errors: {}", self.spool_errors);
         }
-        if !self.discovery_failure.is_empty() {
-            let _infallible = write!(text, "; {}", self.discovery_failure);
+        for failure in [&self.discovery_failure, &self.credentials_failure] {
+            if !failure.is_empty() {
+                let _infallible = write!(text, "; {failure}");
+            }
         }
         if self.stored > 0 {
             let _infallible = write!(text, "; {} waiting", counted(self.stored, "record"));
@@ -225,7 +232,7 @@ impl Summary {
     fn backlog_cause(&self) -> String {
         let away = self.receivers.iter().filter(|receiver| !receiver.is_connected);
         let away: Vec<_> = away.map(reason).collect();
-        if self.receivers.is_empty() {
+        if self.receivers.is_empty() && self.credentials_failure.is_empty() {
             "; no address was found for the receivers".to_owned()
         } else if away.is_empty() {
             let refusing = self.receivers.iter().filter(|one| !one.last_failure.is_empty());

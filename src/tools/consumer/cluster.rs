@@ -31,7 +31,7 @@ pub(super) struct Cluster {
 }
 
 impl Cluster {
-    /// Loads the credentials, and waits for a token command and service discovery.
+    /// Loads the credentials, and waits for their issuer and service discovery.
     pub(super) fn new(settings: &Settings) -> connection::Result<Self> {
         let mut poller = Poller::new()?;
         let clock = Clock::start();
@@ -48,14 +48,14 @@ impl Cluster {
                 let connections = HashMap::new();
                 return Ok(Self { settings, clock, credentials, bootstrap, connections });
             }
-            if credentials.failures > 0 {
-                return Err(credentials.last_failure.into());
+            if credentials.failures() > 0 {
+                return Err(credentials.last_failure().into());
             }
             if bootstrap.failures() > 0 {
                 return Err(format!("discovery failed: {}", bootstrap.last_failure()).into());
             }
             if clock.moment() >= deadline {
-                return Err("timed out waiting for sasl.token_command or discovery".into());
+                return Err("timed out waiting for credentials or discovery".into());
             }
             poller.wait(Some(POLL_INTERVAL), drop)?;
         }
@@ -109,7 +109,8 @@ impl Cluster {
         let server = (endpoint.0.as_str(), endpoint.1);
         let timeout = CONNECT_TIMEOUT.min(settings.session.request_timeout);
         let mut causes = Vec::new();
-        for address in settings.proxy.address().as_ref().unwrap_or(endpoint).to_socket_addrs()? {
+        let proxy = settings.proxy.route.proxy_for(server.0, server.1);
+        for address in proxy.unwrap_or(server).to_socket_addrs()? {
             match Broker::connect(&Probe { settings, keyring, server, address, timeout }) {
                 Ok(broker) => return Ok(broker),
                 Err(cause) => causes.push(cause.to_string()),
@@ -118,6 +119,7 @@ impl Cluster {
         // They may have expired.
         self.credentials.reload_soon();
         causes.dedup();
+        causes.extend(self.credentials.failure().map(ToString::to_string));
         Err(causes.join("; ").into())
     }
 }

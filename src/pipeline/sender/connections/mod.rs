@@ -24,7 +24,6 @@
 //! During an outage, a client can have three times its `lanes` to relays that wait.
 
 pub(super) mod connection;
-pub(crate) mod credentials;
 pub(super) mod encoders;
 pub(crate) mod hosts;
 pub(crate) mod load_balancer;

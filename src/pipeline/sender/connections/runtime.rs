@@ -7,7 +7,7 @@ use std::io::IoSlice;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use crate::outputs::transport::{Poller, Socket, SocketOptions, tls};
+use crate::outputs::transport::{Poller, Socket, SocketOptions};
 use crate::primitives::clock::Clock;
 use crate::primitives::ids::{LaneId, Moment};
 use crate::sys::fs::lock;
@@ -46,8 +46,6 @@ pub(crate) trait Stream: Send {
     fn socket(&mut self) -> Option<&mut Socket> {
         None
     }
-    /// Starts TLS on the stream.
-    fn encrypt(&mut self, session: tls::Session);
     /// Returns `Ok(false)` while the connection attempt is in progress.
     fn connected(&mut self) -> io::Result<bool>;
     /// Returns the number of bytes written, or `None` if the write would block.
@@ -121,10 +119,6 @@ impl Runtime for SystemRuntime {
 impl Stream for Socket {
     fn socket(&mut self) -> Option<&mut Socket> {
         Some(self)
-    }
-
-    fn encrypt(&mut self, session: tls::Session) {
-        Socket::encrypt(self, session);
     }
 
     fn connected(&mut self) -> io::Result<bool> {

@@ -15,8 +15,8 @@ use crate::outputs::local::line::LineStyle;
 use crate::outputs::local::{
     Job, LocalTarget, Outcome, Output, Release, StoredBatch, StoredFrame, Writer, Written,
 };
+use crate::pipeline::backoff::{Backoff, RETRY};
 use crate::pipeline::sender::backlog::selection::{OWN, Selection};
-use crate::pipeline::sender::backoff::{Backoff, RETRY};
 use crate::pipeline::sender::context::SenderContext;
 use crate::pipeline::sender::reporting::events::ServerError;
 use crate::pipeline::shared::flush_tracker::OutputState;

@@ -13,11 +13,11 @@ use std::time::Duration;
 use super::checker::{Counts, Record};
 use super::cluster::topic_name;
 use crate::config::{Config, Settings, SpoolStore};
-use crate::outputs::transport::{Poller, SocketOptions, tls};
+use crate::outputs::transport::{Poller, SocketOptions};
+use crate::pipeline::credentials::CredentialReloader;
 use crate::pipeline::encode::{Encoder, Ticket};
 use crate::pipeline::recovery::adoption::Adoption;
 use crate::pipeline::recovery::orphan;
-use crate::pipeline::sender::connections::credentials::CredentialReloader;
 use crate::pipeline::sender::connections::runtime::{Runtime, Stream};
 use crate::pipeline::sender::{Parts, RejectionMode, Sender};
 use crate::pipeline::shared::adoption_state::Phase;
@@ -326,8 +326,6 @@ struct Socket<E: Environment> {
 }
 
 impl<E: Environment> Stream for Socket<E> {
-    fn encrypt(&mut self, _session: tls::Session) {}
-
     fn connected(&mut self) -> io::Result<bool> {
         self.network.lock().is_connected(self.id)
     }

@@ -20,7 +20,7 @@ use crate::outputs::kafka::broker::{
 use crate::outputs::kafka::errors::ErrorCode;
 use crate::outputs::kafka::server;
 use crate::outputs::kafka::wire::{ApiKey, Reader, Writer, header, metadata};
-use crate::outputs::transport::{Poller, SocketOptions, tls};
+use crate::outputs::transport::{Poller, SocketOptions};
 use crate::pipeline::sender::connections::runtime::Stream;
 use crate::primitives::ids::{BatchIdentity, InstanceId};
 use crate::primitives::scale::scaled;
@@ -505,8 +505,6 @@ impl Drop for SimulatedStream {
 }
 
 impl Stream for SimulatedStream {
-    fn encrypt(&mut self, _session: tls::Session) {}
-
     fn connected(&mut self) -> io::Result<bool> {
         let network = self.0.lock();
         let connection = &network.connections[self.1];

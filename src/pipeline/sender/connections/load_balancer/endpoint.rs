@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use fastrand::Rng;
 
-use crate::pipeline::sender::backoff::{Backoff, Limits};
+use crate::pipeline::backoff::{Backoff, Limits};
 use crate::primitives::ids::{EndpointId, Moment};
 use crate::primitives::vec_map::VecSet;
 

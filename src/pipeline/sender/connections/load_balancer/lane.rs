@@ -7,7 +7,7 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use crate::pipeline::sender::backoff::Backoff;
+use crate::pipeline::backoff::Backoff;
 use crate::pipeline::sender::connections::load_balancer::meter::{Latency, RecentLoad, Totals};
 use crate::pipeline::sender::connections::load_balancer::rebind_limit::RebindLimit;
 use crate::pipeline::sender::connections::load_balancer::server::Target;

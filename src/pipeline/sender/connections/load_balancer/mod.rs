@@ -57,7 +57,7 @@ use std::time::Duration;
 
 use fastrand::Rng;
 
-use crate::pipeline::sender::backoff::Limits;
+use crate::pipeline::backoff::Limits;
 use crate::pipeline::sender::connections::load_balancer::endpoint::EndpointState;
 use crate::pipeline::sender::connections::load_balancer::lane::{Failure, InFlight, Lane, Phase};
 use crate::pipeline::sender::connections::load_balancer::rebind_limit::RebindLimit;

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use fastrand::Rng;
 
-use crate::pipeline::sender::backoff::{Backoff, Limits};
+use crate::pipeline::backoff::{Backoff, Limits};
 use crate::pipeline::sender::connections::load_balancer::meter::{Latency, RecentLoad, Totals};
 use crate::pipeline::sender::connections::load_balancer::window::Window;
 use crate::primitives::ids::{EndpointId, Moment};

@@ -55,8 +55,8 @@ use crate::outputs::session::{
     Answer, BatchInfo, Retriable, RetryHint, Room, Scope, SequenceError,
 };
 use crate::outputs::transmit::Included;
+use crate::pipeline::backoff::RETRY;
 use crate::pipeline::sender::backlog::selection::{OWN, Selection};
-use crate::pipeline::sender::backoff::RETRY;
 use crate::pipeline::sender::connections::load_balancer::{
     BatchReservation, LaneState, LaneView, Target,
 };

@@ -7,7 +7,7 @@
 use std::time::Duration;
 
 use crate::outputs::session::{self, Broker};
-use crate::pipeline::sender::backoff::{Backoff, RETRY};
+use crate::pipeline::backoff::{Backoff, RETRY};
 use crate::pipeline::sender::connections::connection::{Connection, ConnectionError};
 use crate::pipeline::sender::connections::hosts::{broker_endpoint, is_host};
 use crate::pipeline::sender::connections::load_balancer::Endpoint;

@@ -85,8 +85,8 @@ use crate::config::Settings;
 use crate::outputs::session::{
     self, Answer, BatchInfo, Retriable, RetryHint, SequenceError, TopicState,
 };
+use crate::pipeline::backoff::RETRY;
 use crate::pipeline::sender::backlog::selection::{Position, Selection};
-use crate::pipeline::sender::backoff::RETRY;
 use crate::pipeline::sender::connections::hosts::broker_endpoint;
 use crate::pipeline::sender::connections::load_balancer::LaneState;
 use crate::pipeline::sender::context::{Rejection, SenderContext};

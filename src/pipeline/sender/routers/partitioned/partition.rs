@@ -59,9 +59,9 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use crate::outputs::session::Producer;
+use crate::pipeline::backoff::RETRY;
 use crate::pipeline::sender::backlog::Backlog;
 use crate::pipeline::sender::backlog::selection::{OWN, Position, Selection};
-use crate::pipeline::sender::backoff::RETRY;
 use crate::pipeline::sender::context::SenderContext;
 use crate::pipeline::sender::routers::batch::{Encoding, PendingBatch};
 use crate::pipeline::sender::routers::partitioned::obstacle::Obstacle;

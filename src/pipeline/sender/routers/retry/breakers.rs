@@ -14,7 +14,7 @@ use fastrand::Rng;
 
 use crate::config::Settings;
 use crate::outputs::session::{Retriable, RetryAfter};
-use crate::pipeline::sender::backoff::Limits;
+use crate::pipeline::backoff::Limits;
 use crate::pipeline::sender::connections::load_balancer::Target;
 use crate::primitives::chunk_map::ChunkMap;
 use crate::primitives::ids::Moment;

@@ -15,7 +15,7 @@ use crate::batch::{Codec, Times};
 use crate::outputs::session::{
     Answer, Fault, Rejected, Retriable, RetryHint, Scope, SequenceError,
 };
-use crate::pipeline::sender::backoff::{Backoff, Limits, RETRY};
+use crate::pipeline::backoff::{Backoff, Limits, RETRY};
 use crate::pipeline::sender::routers::batch::{Encoding, PendingBatch};
 use crate::primitives::vec_map::VecMap;
 use crate::storage::spool::DropReason;

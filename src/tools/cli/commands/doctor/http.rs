@@ -8,9 +8,9 @@ use crate::outputs::api::{HttpApi, Paths};
 use crate::outputs::http::head::Head;
 use crate::outputs::http::{Reply, Response, body};
 use crate::outputs::session::Answer;
+use crate::pipeline::credentials::http;
 use crate::tools::connection::{Connection, Probe, Result};
 
-const RESPONSE_BYTES_MAX: usize = 1 << 20;
 /// Phrases in the errors that Elasticsearch, Splunk, ClickHouse and Loki return for a request
 /// without records. They show that the request was authorized, so the check passes.
 const NO_RECORDS: [&str; 4] =
@@ -93,20 +93,6 @@ fn index_block(probe: &Probe<'_>, head: &Head, bulk_target: &str) -> Option<&'st
 }
 
 fn exchange(connection: &mut Connection, head: Vec<u8>, framed: &[u8]) -> Result<Response> {
-    connection.write(&Zeroizing::new([&Zeroizing::new(head), framed].concat()))?;
-    let mut received = Vec::new();
-    while received.len() < RESPONSE_BYTES_MAX {
-        let bytes = connection.read()?;
-        received.extend_from_slice(&bytes);
-        while let Some((response, length)) = Response::parse(&received, bytes.is_empty())? {
-            if response.status >= 200 {
-                return Ok(response);
-            }
-            received.drain(..length);
-        }
-        if bytes.is_empty() {
-            return Err("the server closed the connection".into());
-        }
-    }
-    Err(format!("the response exceeds {RESPONSE_BYTES_MAX} bytes").into())
+    let request = Zeroizing::new([&Zeroizing::new(head), framed].concat());
+    Ok(http::exchange(connection, &request)?)
 }

@@ -7,10 +7,11 @@ use std::time::Duration;
 
 use super::verdict::Verdict;
 use super::{Findings, POLL_INTERVAL, http, kafka};
-use crate::config::{Discovery, Settings};
+use crate::config::{Discovery, ProxyVariables, Settings};
+use crate::outputs::syslog::SYSLOG;
 use crate::outputs::transport::Poller;
 use crate::outputs::transport::host::authority;
-use crate::pipeline::credentials::{CredentialReloader, Keyring};
+use crate::pipeline::credentials::{CredentialReloader, CredentialsError, Keyring};
 use crate::pipeline::hosts::Hosts;
 use crate::primitives::clock::Clock;
 use crate::tools::connection::{Connection, Probe, Result};
@@ -65,7 +66,7 @@ impl Check<'_> {
     }
 
     /// Returns the credentials and the servers to check, including standby hosts. Waits up to the
-    /// timeout for `sasl.token_command` and service discovery, if they are configured.
+    /// timeout for an issuer of credentials and service discovery, if they are configured.
     fn discover(&self, findings: &mut Findings) -> Result<(Keyring, Vec<Server>)> {
         let (mut poller, clock) = (Poller::new()?, Clock::start());
         let deadline = clock.moment().after(self.timeout);
@@ -73,7 +74,7 @@ impl Check<'_> {
         let mut hosts = Hosts::new(self.settings);
         hosts.start(self.settings, poller.waker());
         let mut is_listed = self.settings.transport.discovery == Discovery::Hosts;
-        while clock.moment() < deadline && watch.failures == 0 {
+        while clock.moment() < deadline && watch.failures() == 0 {
             watch.poll(clock.moment());
             is_listed |= hosts.update();
             if watch.keyring().is_some() && (is_listed || hosts.failures() > 0) {
@@ -82,8 +83,11 @@ impl Check<'_> {
             poller.wait(Some(POLL_INTERVAL), drop)?;
         }
         let cause = |text: &str| if text.is_empty() { "timed out" } else { text }.to_owned();
-        let keyring = watch.keyring().cloned();
-        let keyring = keyring.ok_or_else(|| format!("no token: {}", cause(&watch.last_failure)))?;
+        let Some(keyring) = watch.keyring().cloned() else {
+            watch.stop_waiting();
+            self.explain_login(findings, watch.failure());
+            return Err(format!("cannot log in: {}", watch.last_failure()).into());
+        };
         let primaries = hosts.endpoints();
         if !is_listed {
             let report = if primaries.is_empty() { Findings::bad } else { Findings::note };
@@ -96,8 +100,8 @@ impl Check<'_> {
     fn server(&self, keyring: &Keyring, (host, port): &Server) -> (Findings, Vec<Server>) {
         let Self { settings, timeout, sends } = *self;
         let (mut findings, mut brokers) = (Findings::default(), Vec::new());
-        let proxy = settings.proxy.address();
-        let addresses = resolve(&mut findings, proxy.as_ref().unwrap_or(&(host.clone(), *port)));
+        let proxy = settings.proxy.route.proxy_for(host, *port);
+        let addresses = resolve(&mut findings, proxy.unwrap_or((host, *port)));
         let mut unreachable = Vec::new();
         for &address in &addresses {
             let label = match proxy {
@@ -127,12 +131,45 @@ impl Check<'_> {
         let is_down = unreachable.len() == addresses.len();
         let report = if is_down { Findings::bad } else { Findings::note };
         unreachable.into_iter().for_each(|failure| report(&mut findings, failure));
+        if is_down {
+            self.suggest_proxy(&mut findings, host, *port);
+        }
         (findings, brokers)
+    }
+
+    /// Adds what is known about a failed login beyond its error message.
+    fn explain_login(&self, findings: &mut Findings, failure: Option<&CredentialsError>) {
+        let sasl = &self.settings.sasl;
+        if let (Some(CredentialsError::Command(error)), Some(command)) =
+            (failure, &sasl.token_command)
+        {
+            for line in error.last_lines(command) {
+                findings.note(format!("sasl.token_command printed: {line}"));
+            }
+        }
+
+        let has_answered = failure.is_some_and(|it| it.to_string().contains(": HTTP "));
+        if !has_answered && let Some(url) = sasl.token_endpoint() {
+            self.suggest_proxy(findings, &url.host, url.port);
+        }
+    }
+
+    /// Says so if other programs would reach an unreachable server through a proxy.
+    fn suggest_proxy(&self, findings: &mut Findings, host: &str, port: u16) {
+        let route = ProxyVariables::read().unwrap_or_default().route;
+        let is_possible = *self.settings.target.scheme != SYSLOG;
+        if is_possible && self.settings.proxy.url.is_none() && route.proxy_for(host, port).is_some()
+        {
+            findings.note(format!(
+                "HTTPS_PROXY is set but not used; if {host} is behind that proxy, set \
+                 proxy.url=environment"
+            ));
+        }
     }
 }
 
-fn resolve(findings: &mut Findings, server: &Server) -> Vec<SocketAddr> {
-    let host = &server.0;
+fn resolve(findings: &mut Findings, server: (&str, u16)) -> Vec<SocketAddr> {
+    let host = server.0;
     let addresses = server.to_socket_addrs().map(Vec::from_iter).unwrap_or_else(|error| {
         findings.bad(format!("cannot resolve {host}: {error}; check the URL and /etc/resolv.conf"));
         Vec::new()

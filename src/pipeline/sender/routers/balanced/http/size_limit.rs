@@ -15,7 +15,7 @@
 
 use std::time::Duration;
 
-use crate::pipeline::sender::backoff::{Backoff, Limits};
+use crate::pipeline::backoff::{Backoff, Limits};
 use crate::pipeline::sender::routers::balanced::http::requests::Body;
 use crate::primitives::ids::Moment;
 

@@ -2,7 +2,9 @@
 //! removed.
 
 use std::fs;
+use std::time::Duration;
 
+use super::files::SECRET_BYTES_MAX;
 use super::*;
 use crate::config::Config;
 use crate::outputs::transport::Poller;
@@ -49,8 +51,8 @@ fn a_password_is_the_first_line_and_is_read_again() {
     assert_eq!((secret_of(&watch), watch.generation), (b"two".to_vec(), 1));
     fs::remove_file(&path).unwrap();
     assert!(!reload(&mut poller, &mut watch, later(90)));
-    assert_eq!((secret_of(&watch), watch.failures), (b"two".to_vec(), 1), "used on");
-    assert!(watch.last_failure.contains("cannot read"), "{}", watch.last_failure);
+    assert_eq!((secret_of(&watch), watch.failures()), (b"two".to_vec(), 1), "used on");
+    assert!(watch.last_failure().contains("cannot read"), "{}", watch.last_failure());
     assert!(!format!("{:?}", watch.keyring()).contains("two"));
 }
 
@@ -86,7 +88,7 @@ fn a_token_command_runs_again_after_it_fails_and_after_its_token_is_refused() {
     }
     fs::write(&path, "first").unwrap();
     assert!(reload(&mut poller, &mut watch, second(91)));
-    assert_eq!(watch.poll_timeout(), Some(second(3_600)));
+    assert_eq!(watch.poll_timeout(), Some(second(91 + 3_600)));
 
     fs::write(&path, "second").unwrap();
     watch.reload_soon();

@@ -1,0 +1,172 @@
+//! Blocking HTTP requests, for issuers and `doctor`.
+//!
+//! An issuer is another server than the destination. It shares the proxy and `tls.ca_file`, but the
+//! system's roots count too, and no option weakens its verification. Redirects are not followed,
+//! because they would take a secret elsewhere.
+
+use std::io;
+use std::net::{SocketAddr, ToSocketAddrs};
+use std::time::Duration;
+
+use zeroize::Zeroizing;
+
+use crate::config::{HttpUrl, ProxySettings, Settings};
+use crate::outputs::http::Response;
+use crate::outputs::sasl::Secret;
+use crate::outputs::transport::blocking::Connection;
+use crate::outputs::transport::proxy::Tunnel;
+use crate::outputs::transport::tls::{Connector, Files, TlsError, Verification};
+use crate::outputs::transport::{Socket, SocketOptions};
+
+/// The content type of the result of [`form`].
+pub(super) const FORM: &str = "application/x-www-form-urlencoded";
+const RESPONSE_BYTES_MAX: usize = 1 << 20;
+/// The time limit for connecting to one address.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
+const ADDRESSES_MAX: usize = 16;
+
+pub(super) struct Request<'a> {
+    pub method: &'a str,
+    pub url: &'a HttpUrl,
+    /// The headers besides `Host`, `User-Agent`, `Content-Length` and `Connection`.
+    pub headers: &'a [(&'a str, &'a [u8])],
+    pub body: &'a [u8],
+}
+
+impl Request<'_> {
+    fn encode(&self) -> Result<Zeroizing<Vec<u8>>, String> {
+        let start = format!(
+            "{} {} HTTP/1.1\r\nHost: {}\r\nUser-Agent: logdrive\r\nContent-Length: {}\r\n\
+             Connection: close\r\n",
+            self.method,
+            self.url.target,
+            self.url.authority(),
+            self.body.len(),
+        );
+
+        let mut pieces = vec![start.as_bytes()];
+        for (name, value) in self.headers {
+            if value.iter().any(u8::is_ascii_control) {
+                return Err(format!("the value for {name} contains a control character"));
+            }
+            pieces.extend([name.as_bytes(), b": ", value, b"\r\n"]);
+        }
+        pieces.extend([b"\r\n", self.body]);
+        Ok(Zeroizing::new(pieces.concat()))
+    }
+}
+
+/// Makes each request on a connection of its own, and reads its files anew for each.
+pub(super) struct HttpClient {
+    files: Files,
+    proxy: ProxySettings,
+}
+
+impl HttpClient {
+    pub(super) fn new(settings: &Settings) -> Self {
+        let files = Files { authorities: settings.tls.ca_file.clone(), identity: None };
+        Self { files, proxy: settings.proxy.clone() }
+    }
+
+    /// For an endpoint on this host or its link, which a proxy cannot reach.
+    pub(super) fn without_proxy(self) -> Self {
+        Self { proxy: ProxySettings::default(), ..self }
+    }
+
+    /// Returns the response, whatever its status. An error does not repeat the URL.
+    pub(super) fn send(&self, request: &Request<'_>) -> Result<Response, String> {
+        let bytes = request.encode()?;
+        let mut connection = self.connect(request.url)?;
+        connection.set_timeout(RESPONSE_TIMEOUT);
+        exchange(&mut connection, &bytes).map_err(|error| error.to_string())
+    }
+
+    fn connect(&self, url: &HttpUrl) -> Result<Connection, String> {
+        let proxy = self.proxy.route.proxy_for(&url.host, url.port);
+        let (host, port) = proxy.unwrap_or((&url.host, url.port));
+        let addresses = (host, port).to_socket_addrs();
+        let addresses = addresses.map_err(|error| format!("cannot resolve {host}: {error}"))?;
+
+        let mut causes = Vec::new();
+        for address in addresses.take(ADDRESSES_MAX) {
+            let cause = match self.connect_to(address, url) {
+                Ok(connection) => return Ok(connection),
+                Err(error) if proxy.is_some() => format!("via the proxy {host}: {error}"),
+                Err(error) => error.to_string(),
+            };
+            if !causes.contains(&cause) {
+                causes.push(cause);
+            }
+        }
+        Err(causes.join(", "))
+    }
+
+    fn connect_to(&self, address: SocketAddr, url: &HttpUrl) -> io::Result<Connection> {
+        let options = SocketOptions { user_timeout: RESPONSE_TIMEOUT };
+        let mut socket = Socket::connect(address, &options)?;
+        if self.proxy.route.proxy_for(&url.host, url.port).is_some() {
+            let login = self.proxy.read_login().map_err(io::Error::other)?;
+            socket.tunnel(Tunnel::new(&url.host, url.port, login.as_ref().map(Secret::expose))?);
+        }
+        if url.is_tls {
+            let connector = self.connector().map_err(io::Error::other)?;
+            socket.encrypt(connector.start(&url.host).map_err(io::Error::other)?);
+        }
+        Connection::establish(socket, CONNECT_TIMEOUT)
+    }
+
+    fn connector(&self) -> Result<Connector, TlsError> {
+        let material = self.files.read()?;
+        let connector = Connector::new(&material, Verification::WithSystemRoots);
+        connector.map_err(|error| self.files.locate(error))
+    }
+}
+
+/// Writes a complete `request`, and returns the final response.
+pub(crate) fn exchange(connection: &mut Connection, request: &[u8]) -> io::Result<Response> {
+    connection.write(request)?;
+
+    let mut received = Zeroizing::new(Vec::new());
+    while received.len() < RESPONSE_BYTES_MAX {
+        let bytes = Zeroizing::new(connection.read()?);
+        received.extend_from_slice(&bytes);
+        while let Some((response, length)) =
+            Response::parse(&received, bytes.is_empty()).map_err(io::Error::other)?
+        {
+            if response.status >= 200 {
+                return Ok(response);
+            }
+            received.drain(..length);
+        }
+        if bytes.is_empty() {
+            return Err(io::Error::other("the server closed the connection"));
+        }
+    }
+    Err(io::Error::other(format!("the response exceeds {RESPONSE_BYTES_MAX} bytes")))
+}
+
+/// Encodes the names and values of a form.
+pub(super) fn form(fields: &[(&str, &[u8])]) -> Secret {
+    let values = Vec::from_iter(fields.iter().map(|(_, value)| escape(value)));
+    let mut pieces = Vec::new();
+    for ((name, _), value) in fields.iter().zip(&values) {
+        pieces.extend([name.as_bytes(), b"=", value.expose(), b"&"]);
+    }
+    pieces.pop();
+    Secret::new(Zeroizing::new(pieces.concat()))
+}
+
+/// Percent-encodes all but the unreserved characters of RFC 3986.
+pub(super) fn escape(value: &[u8]) -> Secret {
+    let digit = |half: u8| b"0123456789ABCDEF"[usize::from(half)];
+    let mut escaped = Zeroizing::new(Vec::with_capacity(3 * value.len()));
+    for &byte in value {
+        if byte.is_ascii_alphanumeric() || b"-._~".contains(&byte) {
+            escaped.push(byte);
+        } else {
+            escaped.extend([b'%', digit(byte >> 4), digit(byte & 15)]);
+        }
+    }
+    Secret::new(escaped)
+}
