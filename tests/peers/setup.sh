@@ -151,6 +151,12 @@ node)
     mkdir -p "$dir"
     [ -d "$dir/node_modules/kafkajs" ] || download npm install --no-audit --no-fund --prefix "$dir" kafkajs@2.2.4
     ;;
+oauth)
+    require npm
+    mkdir -p "$dir"
+    [ -d "$dir/node_modules/oidc-provider" ] ||
+        download npm install --no-audit --no-fund --ignore-scripts --prefix "$dir" oidc-provider@8.8.1
+    ;;
 kfake | lumberjack)
     require go
     GOPATH=$root/go GOFLAGS=-modcacherw GOTOOLCHAIN=local \

@@ -15,6 +15,7 @@ mod openssl;
 mod private_certificates;
 mod rotation;
 mod secrets;
+mod tokens;
 
 use support::tls::{bundle, path_string, start, tls_arguments};
 

@@ -29,6 +29,7 @@ pub mod peers;
 pub mod process;
 pub mod proxy;
 pub mod random;
+pub mod renewal;
 pub mod scale;
 pub mod scripted;
 pub mod sidecar;

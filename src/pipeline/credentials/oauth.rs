@@ -83,7 +83,7 @@ impl OauthClient {
 
             let escaped = escape(secret);
             let secrets = [secret, escaped.expose(), basic.as_ref().map_or(&[], Secret::expose)];
-            let cause = quote(&describe(&response), &secrets);
+            let cause = describe(&response, &secrets);
             // Descriptions often differ only in a trace ID.
             let code = error_code(&response);
             if !causes.iter().any(|(known, _)| *known == code) {
@@ -188,7 +188,7 @@ fn error_code(response: &Response) -> Option<Value> {
 }
 
 /// Describes an error response by the fields of RFC 6749, or by those of Okta and API gateways.
-fn describe(response: &Response) -> String {
+fn describe(response: &Response, secrets: &[&[u8]]) -> String {
     let fields: Value = serde_json::from_slice(&response.body).unwrap_or_default();
     let mut text = format!("HTTP {}", response.status);
     for name in ["error", "error_description", "errorSummary", "message"] {
@@ -197,11 +197,12 @@ fn describe(response: &Response) -> String {
         }
     }
 
-    text + match (fields["error"].as_str(), response.status) {
+    let advice = match (fields["error"].as_str(), response.status) {
         (Some("invalid_scope"), _) => "; check sasl.scope",
         (Some("invalid_client"), _) | (_, 401) => "; check sasl.username and its secret",
         (_, 300..=399) => "; redirects are not followed",
         (_, 404 | 405) => "; check the URL's path",
         _ => "",
-    }
+    };
+    quote(&text, secrets) + advice
 }

@@ -67,7 +67,10 @@ impl Cluster {
         endpoint: &Endpoint,
         request: &Request<'_>,
     ) -> Result<Response, Failure> {
-        self.credentials.poll(self.clock.moment());
+        if self.credentials.poll(self.clock.moment()) {
+            // A broker may end a session, or deny its requests, once its token has expired.
+            self.connections.clear();
+        }
         let failed =
             |cause| Failure::Retriable(format!("{}: {cause}", authority(&endpoint.0, endpoint.1)));
         let mut broker = match self.connections.remove(endpoint) {

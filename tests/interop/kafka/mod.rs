@@ -15,6 +15,7 @@ mod isolation;
 mod keyed;
 mod leader_changes;
 mod model;
+mod oauth;
 mod peers;
 mod poison;
 mod reading;
