@@ -53,6 +53,14 @@ pub(super) const VARIABLE: Kind = Kind::Text("1 to 128 of A-Z, a-z, 0-9, `_`", |
     (1..=128).contains(&text.len()) && text.bytes().all(legal)
 });
 
+pub(super) const AWS_NAME: Kind = Kind::Text("1 to 64 of a-z, 0-9, `-`", is_aws_name);
+
+/// Whether `text` can name a region or a service of AWS.
+pub(crate) fn is_aws_name(text: &str) -> bool {
+    let legal = |byte: u8| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-');
+    (1..=64).contains(&text.len()) && text.bytes().all(legal)
+}
+
 pub(super) const COMMAND: Kind = Kind::Text("1 to 4096 bytes without NUL", |text| {
     (1..=4096).contains(&text.len()) && !text.contains('\0')
 });

@@ -29,6 +29,7 @@ pub(super) fn check(settings: &Settings) -> Result<(), ConfigError> {
     check_times(settings)?;
     check_session(settings)?;
     check_tls(settings)?;
+    check_aws(settings)?;
     check_oauth(settings)?;
     check_sasl(settings)?;
     check_scheme(settings)?;
@@ -49,7 +50,7 @@ pub(super) fn is_usable(option: &str, groups: &Groups, target: &Target) -> bool 
         }
         "layout" => place.is_some() || groups.client.is_in_memory,
         "http" => target.scheme.api.is_some(),
-        "tls" | "sasl" | "proxy" | "discovery" | "standby" => place.is_none(),
+        "tls" | "sasl" | "aws" | "proxy" | "discovery" | "standby" => place.is_none(),
         _ => option != "spool.order" || place.is_none(),
     }
 }
@@ -278,6 +279,45 @@ fn check_tls(settings: &Settings) -> Result<(), ConfigError> {
         ),
         Some(_) | None => Ok(()),
     }
+}
+
+fn check_aws(settings: &Settings) -> Result<(), ConfigError> {
+    let Settings { aws, sasl, target, .. } = settings;
+    let chosen = ("aws.credentials", aws.credentials.name());
+    if !aws.signs() {
+        if aws.region.is_some() || aws.service.is_some() {
+            let advice = "nothing would be signed; set aws.credentials";
+            return contradiction(("aws.*", "(set)"), chosen, advice);
+        }
+        return Ok(());
+    }
+    if !cfg!(all(feature = "http", feature = "tls")) {
+        let feature = if cfg!(feature = "http") { "tls" } else { "http" };
+        return Err(ConfigError::NotBuilt { option: chosen.0, value: chosen.1, feature });
+    }
+
+    let url = ("url", format!("{}://", target.scheme.name));
+    let is_kafka = target.scheme.routing == Routing::Partitions;
+    // `memory://` stands in for any destination.
+    if !is_kafka && target.scheme.api.is_none() && !settings.client.is_in_memory {
+        return contradiction(chosen, url, "it requires kafka or an HTTP output");
+    }
+    // Whoever reads a token for MSK can log in with it, while a signature is bound to its request.
+    if is_kafka && !target.tls && !sasl.insecure_cleartext {
+        return contradiction(chosen, url, CLEARTEXT);
+    }
+    if sasl.mechanism != SaslMechanism::None {
+        let advice = "IAM needs no other login; remove the sasl.* options";
+        return contradiction(chosen, ("sasl.mechanism", sasl.mechanism.name()), advice);
+    }
+
+    for name in ["Authorization", "X-Amz-Content-Sha256", "X-Amz-Date", "X-Amz-Security-Token"] {
+        if settings.http.templates.iter().any(|header| header.is_named(name)) {
+            let advice = "the signature sets this header; remove it";
+            return contradiction(chosen, ("http.headers", name), advice);
+        }
+    }
+    Ok(())
 }
 
 fn check_oauth(settings: &Settings) -> Result<(), ConfigError> {

@@ -43,10 +43,10 @@ macro_rules! words {
 
 /// Defines an option's enum together with its words.
 macro_rules! choices {
-    ($($(#[doc = $doc:literal])+ $name:ident {
+    ($($(#[$attribute:meta])+ $name:ident {
         $($(#[doc = $variant_doc:literal])+ $variant:ident = $word:literal $(| $alias:literal)?,)+
     })+) => {$(
-        $(#[doc = $doc])+
+        $(#[$attribute])+
         #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
         pub enum $name {
             $($(#[doc = $variant_doc])+ $variant,)+
@@ -209,6 +209,21 @@ choices! {
         /// An OAuth bearer token.
         OauthBearer = "OAUTHBEARER",
     }
+    /// Where the key for AWS's signatures comes from (`aws.credentials`).
+    ///
+    /// ```
+    /// # use logdrive::{Client, config::AwsCredentials};
+    /// let builder = Client::builder().aws_credentials(AwsCredentials::Environment);
+    /// ```
+    #[non_exhaustive]
+    AwsCredentials {
+        /// Nothing is signed.
+        None = "none",
+        /// The key, web identity or container endpoint that AWS's variables name.
+        Environment = "environment",
+        /// The metadata service of an EC2 instance.
+        Instance = "instance",
+    }
     /// How the destination's servers are found (`discovery`).
     ///
     /// ```
@@ -227,10 +242,11 @@ choices! {
     }
 }
 
-// The acknowledgements that the server must collect (`acks`).
 words! { SyslogFormat { Rfc5424 = "rfc5424", Rfc3164 = "rfc3164", } }
 words! { SyslogFraming { Octets = "octets", Lines = "lines", } }
 words! { IndexName { Topic = "topic", Daily = "daily", Monthly = "monthly", } }
+
+// The acknowledgements that the server must collect (`acks`).
 words! {
     Acks {
         All = "all" | "-1",

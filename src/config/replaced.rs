@@ -205,8 +205,9 @@ impl Rules<'_> {
             "sasl.insecure_cleartext" => !self.has_secret_for_any_url(),
             "tls.certificate_file" => !self.has_any(&["tls.key_file"]),
             "tls.key_file" | "tls.verify_name" | "tls.insecure_skip_verification" => true,
+            "aws.region" | "aws.service" => !self.has_any(&["aws.credentials"]),
             "http.request_bytes_max" => false,
-            _ => matches!(given.spec.group, "SASL" | "HTTP"),
+            _ => matches!(given.spec.group, "SASL" | "HTTP" | "AWS"),
         };
         is_for_server && !self.trusts_target(origin)
     }

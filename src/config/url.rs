@@ -229,6 +229,8 @@ fn split_query(query: &str) -> Result<(String, String), ConfigError> {
             Some("header" | "headers") => Some("http"),
             group => group,
         };
+        // Earlier versions have passed on names that resemble AWS's options, like `aws_region`.
+        let names = || names().filter(|option| !option.starts_with("aws."));
         let hint = match nearest(&name, names()) {
             Some(option) => format!("did you mean `{option}`?"),
             None if names().any(|option| option.split('.').next() == group) => {

@@ -22,6 +22,9 @@ pub(crate) struct HttpApi {
     pub(crate) content_type: &'static str,
     /// The word that precedes a token in the `Authorization` header.
     pub(crate) token_kind: &'static str,
+    /// The AWS service that usually has this API.
+    #[cfg(feature = "tls")]
+    pub(crate) aws_service: Option<&'static str>,
     /// Whether the `OTEL_*` variables apply, and records have a `service.instance.id`.
     pub(crate) is_open_telemetry: bool,
     #[cfg(feature = "cli")]

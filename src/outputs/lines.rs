@@ -37,6 +37,8 @@ pub(super) const API: HttpApi = HttpApi {
     request_bytes_max: REQUEST_BYTES_DEFAULT,
     content_type: "application/x-ndjson",
     token_kind: "Bearer",
+    #[cfg(feature = "tls")]
+    aws_service: None,
     is_open_telemetry: false,
     #[cfg(feature = "cli")]
     probe: EmptyRequest {

@@ -10,6 +10,8 @@
 //! files and standard streams.
 
 pub(crate) mod api;
+#[cfg(all(feature = "http", feature = "tls"))]
+pub(crate) mod aws;
 #[cfg(feature = "http")]
 pub(crate) mod decoder;
 #[cfg(feature = "http")]

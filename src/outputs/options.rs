@@ -39,6 +39,8 @@ pub enum SyslogFraming {
 #[derive(Clone, Copy, Debug, Default)]
 pub struct BulkOptions {
     pub index: IndexName,
+    /// Whether the server assigns the IDs of documents.
+    pub omits_ids: bool,
 }
 
 /// How much of a record's date follows the topic in the name of its index.

@@ -171,7 +171,7 @@ pub const SECTIONS: &[Section] = &[
     Section {
         title: "HTTP, OTLP and Elasticsearch",
         introduction: "See docs/stores.md for the URLs of common log stores.",
-        common: &["http.headers", "http.path", "http.query", "elasticsearch.index"],
+        common: &["http.headers", "http.path", "http.query", "elasticsearch.index", "elasticsearch.ids"],
         tuning: &["http.request_bytes_max"],
     },
     Section {
@@ -198,6 +198,12 @@ pub const SECTIONS: &[Section] = &[
             "sasl.token_file", "sasl.token_command", "sasl.token_url", "sasl.assertion_file",
             "sasl.scope", "sasl.audience", "sasl.extensions", "sasl.insecure_cleartext",
         ],
+        tuning: &[],
+    },
+    Section {
+        title: "AWS",
+        introduction: "See [AWS](security.md#aws) for the sources of keys.",
+        common: &["aws.credentials", "aws.region", "aws.service"],
         tuning: &[],
     },
     Section {

@@ -5,7 +5,8 @@ is open.
 
 LIBS is a directory of jars from setup.sh; further arguments are broker settings. The one that is
 none of Kafka's, `test.listeners=SASL_SSL,SASL_PLAINTEXT`, adds listeners of those protocols, which
-the settings are to configure. `test.cluster=NAME` sets the cluster's ID, as `remake` does. Prints
+the settings are to configure. `test.cluster=NAME` sets the cluster's ID, as `remake` does.
+`test.classes=DIR` extends the class path. Prints
 `ready HOST:PORT,...` once all brokers serve. Then it takes commands, one per line, and answers each
 with `ok ...` or `error ...`:
 
@@ -107,6 +108,7 @@ class Cluster:
         self.controller_ports = ports[count:]
         self.processes = {}
         self.name = self.settings.pop("test.cluster", "1")
+        self.classes = self.settings.pop("test.classes", None)
         self.bootstrap = ",".join(f"127.0.0.1:{port}" for port in self.ports)
         self.admin = None
 
@@ -185,7 +187,7 @@ class Cluster:
             *self.options,
             "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn",
             "-cp",
-            os.path.join(self.libs, "*"),
+            os.pathsep.join(filter(None, [os.path.join(self.libs, "*"), self.classes])),
             *arguments,
         ]
         log = open(os.path.join(self.home(number), "log"), "ab")

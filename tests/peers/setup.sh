@@ -146,6 +146,7 @@ python)
         opentelemetry-sdk==1.39.1 opentelemetry-exporter-otlp-proto-http==1.39.1 \
         opentelemetry-exporter-otlp-proto-grpc==1.39.1
     ;;
+aws) pip_install 'moto[s3]==5.2.5' flask flask-cors aws-msk-iam-sasl-signer-python==1.0.2 ;;
 node)
     require npm
     mkdir -p "$dir"

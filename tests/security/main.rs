@@ -9,6 +9,7 @@
 mod support;
 
 mod authentication;
+mod aws;
 mod bad_peers;
 mod bad_server;
 mod openssl;

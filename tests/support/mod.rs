@@ -16,6 +16,7 @@ use logdrive::ids::{BatchIdentity, InstanceId};
 use logdrive::internals::outputs::kafka::wire::{Reader, header, produce};
 
 pub mod application;
+pub mod aws;
 pub mod build;
 pub mod c_program;
 pub mod certificates;

@@ -43,6 +43,8 @@ const API: HttpApi = HttpApi {
     request_bytes_max: 4 << 20,
     content_type: "application/x-ndjson",
     token_kind: "ApiKey",
+    #[cfg(feature = "tls")]
+    aws_service: Some("es"),
     is_open_telemetry: false,
     #[cfg(feature = "cli")]
     probe: EmptyRequest {
@@ -77,6 +79,7 @@ struct Bulk {
     /// The number of characters of the record's date that are appended to the index name: 10 for
     /// daily indices, 7 for monthly ones, and 0 for no date.
     date_chars: usize,
+    omits_ids: bool,
 }
 
 fn connect(options: Options) -> Connect {
@@ -85,7 +88,10 @@ fn connect(options: Options) -> Connect {
         IndexName::Monthly => MONTH_CHARS,
         IndexName::Topic => 0,
     };
-    http::connect(&options, Bulk { target: target(&options), date_chars })
+    http::connect(
+        &options,
+        Bulk { target: target(&options), date_chars, omits_ids: options.bulk.omits_ids },
+    )
 }
 
 /// Returns the request target, with a `timeout` unless the URL has one.
@@ -107,7 +113,10 @@ impl Service for Bulk {
     }
 
     fn classify(&self, reply: &Reply<'_>) -> Vec<Answer> {
-        response::classify(reply)
+        match self.omits_ids {
+            true => response::classify_without_ids(reply),
+            false => response::classify(reply),
+        }
     }
 
     fn encode(&self, form: Form<'_>, part: &mut Part<'_>) -> Vec<u8> {
@@ -125,7 +134,9 @@ impl Service for Bulk {
                 day = Some(entry.nanos / NANOS_PER_DAY);
             }
             out.extend_from_slice(suffix.as_bytes());
-            if let Some(id) = part.ids.next(&record) {
+            if !self.omits_ids
+                && let Some(id) = part.ids.next(&record)
+            {
                 out.extend_from_slice(b"\",\"_id\":\"");
                 out.extend_from_slice(&id);
             }

@@ -31,6 +31,9 @@ const INDEX_TYPES: [&str; 3] =
 const DIVERTED: &str = "the data stream has put the document into its failure store, which has the \
      reason; check the mapping and the ingest pipeline";
 
+/// The error of a time series collection in OpenSearch Serverless.
+const NO_IDS: &str = "Document ID is not supported";
+
 #[derive(Deserialize)]
 struct BulkResponse {
     errors: bool,
@@ -70,6 +73,9 @@ impl Item {
         let parts = [&error["type"], &error["reason"], &error["caused_by"]["reason"], error];
         let parts: Vec<&str> = parts.into_iter().filter_map(Value::as_str).collect();
         let text = format!("{} {}", self.status, parts.join(": "));
+        if error["reason"].as_str().is_some_and(|reason| reason.starts_with(NO_IDS)) {
+            return Some((ItemFault::Unavailable, format!("{text}; set elasticsearch.ids=false")));
+        }
         let fault = match (self.status, error["type"].as_str().unwrap_or_default()) {
             (400, _) if text.contains("Limit of total fields") => ItemFault::FieldLimit,
             (400, kind) if MAPPING_TYPES.contains(&kind) => ItemFault::Mapping,
@@ -90,6 +96,21 @@ impl Item {
 /// Interprets the response to a bulk request. Returns the outcome of each batch in the request, in
 /// order, including the errors of individual documents.
 pub(super) fn classify(reply: &Reply<'_>) -> Vec<Answer> {
+    classify_items(reply, Item::classify)
+}
+
+/// Like [`classify`], for documents that cannot conflict with those of an earlier attempt.
+pub(super) fn classify_without_ids(reply: &Reply<'_>) -> Vec<Answer> {
+    classify_items(reply, |item| match item.status {
+        409 => Some((ItemFault::Unknown, format!("409 {}", item.error))),
+        _ => item.classify(),
+    })
+}
+
+fn classify_items(
+    reply: &Reply<'_>,
+    error_of: impl Fn(&Item) -> Option<(ItemFault, String)>,
+) -> Vec<Answer> {
     if !reply.response.is_success() {
         return reply.by_status();
     }
@@ -98,7 +119,7 @@ pub(super) fn classify(reply: &Reply<'_>) -> Vec<Answer> {
     };
     let mut items = items.iter().filter_map(|item| item.values().next());
     // A compatible server may omit the items, or leave `errors` false although one has failed.
-    if !errors && items.clone().all(|item| item.classify().is_none()) {
+    if !errors && items.clone().all(|item| error_of(item).is_none()) {
         return reply.by_status();
     }
     if items.clone().count() != reply.records.iter().sum::<u32>() as usize {
@@ -106,7 +127,7 @@ pub(super) fn classify(reply: &Reply<'_>) -> Vec<Answer> {
     }
     let answers = reply.records.iter().map(|count| {
         let errors = (0..*count).zip(&mut items).filter_map(|(index, item)| {
-            let (fault, text) = item.classify()?;
+            let (fault, text) = error_of(item)?;
             Some(ItemError { index, fault, reason: reply.reason(&text) })
         });
         let errors: Vec<_> = errors.collect();
@@ -168,6 +189,7 @@ mod tests {
             (400, "illegal_argument", Some("pipeline with id [p] does not exist"), Unknown),
             (400, "document_parsing", Some("Limit of total fields [1000] has been"), FieldLimit),
             (400, "validation", Some("this action would add [2] total shards"), Unavailable),
+            (400, "illegal_argument", Some("Document ID is not supported in create"), Unavailable),
             (400, "index_closed", None, Unavailable),
             (429, "cluster_block", None, Unavailable),
             (429, "rejected_execution", None, Overloaded),

@@ -4,6 +4,7 @@
 
 use crate::batch::Codec;
 use crate::outputs::http::gzip::Gzip;
+use crate::outputs::http::head::Sign;
 use crate::outputs::http::{Form, Part, Service};
 use crate::outputs::records;
 use crate::outputs::session::{Portion, Source};
@@ -23,7 +24,7 @@ pub(super) struct Batch {
 
 /// Encodes as many records of `batches` as fit into one request body. Each batch is paired with its
 /// stored, compressed records.
-pub(super) fn encode(service: &dyn Service, batches: Vec<(Batch, Vec<u8>)>) -> Encoded {
+pub(super) fn encode(service: &dyn Service, batches: Vec<(Batch, Vec<u8>)>, sign: Sign) -> Encoded {
     let limits = batches.iter().map(|(batch, _)| batch.portion.request_bytes_max);
     let request_bytes_max = limits.min().unwrap_or(0);
     let (mut body, mut body_bytes, mut included) = (None, 0, Vec::new());
@@ -42,7 +43,7 @@ pub(super) fn encode(service: &dyn Service, batches: Vec<(Batch, Vec<u8>)>) -> E
             break;
         }
     }
-    Encoded { bytes: body.unwrap_or(Body::new(false)).finish(), batches: included }
+    Encoded { bytes: body.unwrap_or(Body::new(false)).finish(sign), batches: included }
 }
 
 /// The encoded records of one batch.
@@ -82,10 +83,10 @@ fn encode_batch(
 /// Returns the end of an HTTP request: the `Content-Encoding` and `Content-Length` headers, an
 /// empty line, and `bytes` as the body. The body is gzipped unless `codec` is `None`.
 #[cfg(feature = "cli")]
-pub(crate) fn framed(bytes: &[u8], codec: Codec) -> Vec<u8> {
+pub(crate) fn framed(bytes: &[u8], codec: Codec, sign: Sign) -> Vec<u8> {
     let mut body = Body::new(codec != Codec::None);
     body.append(bytes.to_vec());
-    body.finish()
+    body.finish(sign)
 }
 
 /// A body under construction.
@@ -109,14 +110,15 @@ impl Body {
         }
     }
 
-    /// Finishes the body, and returns the final part of the HTTP request: `Content-Encoding` if the
-    /// body is compressed, `Content-Length`, a blank line and the body.
-    fn finish(self) -> Vec<u8> {
+    /// Finishes the body, and returns the final part of the HTTP request: any signature,
+    /// `Content-Encoding` if the body is compressed, `Content-Length`, a blank line and the body.
+    fn finish(self, sign: Sign) -> Vec<u8> {
         let (encoding, body) = match self {
             Self::Plain(body) => ("", body),
             Self::Gzip(encoder) => ("Content-Encoding: gzip\r\n", encoder.finish()),
         };
-        let head = format!("{encoding}Content-Length: {}\r\n\r\n", body.len());
+        let signature = sign(&body);
+        let head = format!("{signature}{encoding}Content-Length: {}\r\n\r\n", body.len());
         [head.as_bytes(), &body].concat()
     }
 }

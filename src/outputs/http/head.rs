@@ -1,14 +1,21 @@
 //! The head of a request: its target, `Host`, credentials and custom headers.
 
 use std::cmp::Reverse;
+#[cfg(feature = "tls")]
+use std::sync::Arc;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use zeroize::Zeroizing;
 
+#[cfg(feature = "tls")]
+use crate::outputs::aws::refusal::Refusal;
+#[cfg(feature = "tls")]
+use crate::outputs::aws::request::{RequestSigner, unambiguous};
+use crate::outputs::http::Reply;
 use crate::outputs::request::HttpOptions;
 use crate::outputs::sasl::{Credentials, Secret, joined};
-use crate::outputs::session::{Broken, ConnectionInfo};
+use crate::outputs::session::{Answer, Broken, ConnectionInfo};
 use crate::primitives::sort;
 
 /// The minimum length of a secret that is redacted. Shorter ones would match ordinary words and
@@ -19,6 +26,9 @@ const REDACTED_BYTES_MIN: usize = 4;
 /// match.
 const RUN_BYTES_MIN: usize = 6;
 
+/// Takes the body of a request as it is sent, and returns the header lines that sign it, if any.
+pub(crate) type Sign = Box<dyn FnOnce(&[u8]) -> String + Send>;
+
 /// The parts of a request head that are constant until the credentials change.
 pub(crate) struct Head {
     pub(super) options: HttpOptions,
@@ -27,6 +37,8 @@ pub(crate) struct Head {
     has_content_type: bool,
     /// The secrets to redact from server messages, longest first because one may contain another.
     secrets: Vec<Secret>,
+    #[cfg(feature = "tls")]
+    signer: Option<Arc<RequestSigner>>,
 }
 
 impl Head {
@@ -45,7 +57,8 @@ impl Head {
         let authorization = info
             .credentials
             .map(|credentials| authorization(token_kind, credentials, &mut secrets))
-            .transpose()?;
+            .transpose()?
+            .flatten();
         let runs =
             secrets.iter().flat_map(|it| it.expose().split(|it| !it.is_ascii_alphanumeric()));
         let runs = Vec::from_iter(runs.filter(|it| it.len() >= RUN_BYTES_MIN).map(Secret::copy_of));
@@ -54,19 +67,31 @@ impl Head {
         sort::by_key(&mut secrets, |secret| Reverse(secret.expose().len()));
 
         let host = host(info.host, info.port, options.is_tls);
-        let pieces: Vec<&[u8]> = [
+        let headers: Vec<(&str, &[u8])> = [
             ("Host", host.as_bytes()),
             ("User-Agent", b"logdrive"),
             ("Accept-Encoding", b"identity"),
         ]
         .into_iter()
-        .chain(authorization.as_ref().map(|value| ("Authorization", value.as_slice())))
+        .chain(authorization.as_ref().map(|(name, value)| (*name, value.expose())))
         .filter(|(name, _)| !is_custom(name))
         .chain(custom.iter().map(|header| (header.name.as_str(), header.value.expose())))
-        .flat_map(|(name, value)| [name.as_bytes(), b": ", value, b"\r\n"])
         .collect();
-        let has_content_type = is_custom("Content-Type");
-        Ok(Self { options: options.clone(), lines: joined(&pieces), has_content_type, secrets })
+        let pieces =
+            headers.iter().flat_map(|(name, value)| [name.as_bytes(), b": ", value, b"\r\n"]);
+        Ok(Self {
+            options: options.clone(),
+            lines: joined(&Vec::from_iter(pieces)),
+            has_content_type: is_custom("Content-Type"),
+            secrets,
+            #[cfg(feature = "tls")]
+            signer: match info.credentials.map(Arc::as_ref) {
+                Some(Credentials::Aws(signer)) => {
+                    Some(Arc::new(RequestSigner::new(signer, info.host, &headers)))
+                }
+                _ => None,
+            },
+        })
     }
 
     /// Returns the path and query for the request line, starting from the output's `default` path
@@ -76,11 +101,16 @@ impl Head {
         let (path, query) = default.split_once('?').unwrap_or((default, ""));
         let path = self.options.path.as_deref().unwrap_or(path);
         // The protocol's parameters come last, where they override a repeated one.
-        match (self.options.query.as_str(), query) {
+        let target = match (self.options.query.as_str(), query) {
             ("", "") => path.to_owned(),
             ("", query) | (query, "") => format!("{path}?{query}"),
             (custom, query) => format!("{path}?{custom}&{query}"),
+        };
+        #[cfg(feature = "tls")]
+        if self.signer.is_some() {
+            return unambiguous(&target);
         }
+        target
     }
 
     /// Returns the request line and headers of a POST, except those that give the body's length and
@@ -97,6 +127,27 @@ impl Head {
             false => format!("Content-Type: {content_type}\r\n"),
         };
         std::mem::take(&mut *joined(&[start.as_bytes(), &self.lines, content_type.as_bytes()]))
+    }
+
+    /// Returns the function that signs a request once its body is known.
+    #[cfg_attr(not(feature = "tls"), expect(unused_variables))]
+    pub(crate) fn signing(&self, method: &'static str, target: &str) -> Sign {
+        #[cfg(feature = "tls")]
+        if let Some(signer) = self.signer.clone() {
+            let target = target.to_owned();
+            return Box::new(move |body| signer.sign(method, &target, body));
+        }
+        Box::new(|_| String::new())
+    }
+
+    /// Returns the outcome of each batch if a signed request was refused whatever its records are.
+    #[cfg_attr(not(feature = "tls"), expect(unused_variables))]
+    pub(crate) fn refusal(&self, reply: &Reply<'_>) -> Option<Vec<Answer>> {
+        #[cfg(feature = "tls")]
+        if let Some(signer) = &self.signer {
+            return Some(Refusal::of_response(reply.response, signer.now_ms())?.answers(reply));
+        }
+        None
     }
 
     /// Removes this connection's secrets from a server's text, which may quote the request.
@@ -117,12 +168,12 @@ fn host(name: &str, port: u16, is_tls: bool) -> String {
     }
 }
 
-/// Returns the value of `Authorization`, and adds its confidential parts to `secrets`.
+/// Returns the header that carries `credentials`, and adds its confidential parts to `secrets`.
 fn authorization(
     token_kind: &str,
     credentials: &Credentials,
     secrets: &mut Vec<Secret>,
-) -> Result<Zeroizing<Vec<u8>>, Broken> {
+) -> Result<Option<(&'static str, Secret)>, Broken> {
     let (kind, proof) = match credentials {
         Credentials::Plain { username, password } => {
             secrets.push(password.clone());
@@ -130,6 +181,11 @@ fn authorization(
             ("Basic", Secret::new(Zeroizing::new(STANDARD.encode(&*pair).into_bytes())))
         }
         Credentials::OauthBearer { token, .. } => (token_kind, token.clone()),
+        #[cfg(feature = "tls")]
+        Credentials::Aws(signer) => {
+            secrets.extend(signer.keys.token.clone());
+            return Ok(signer.keys.token.clone().map(|token| ("X-Amz-Security-Token", token)));
+        }
         #[cfg(feature = "tls")]
         Credentials::Scram { .. } => {
             let text = "HTTP outputs do not support SCRAM: use sasl.mechanism=plain, or oauthbearer \
@@ -142,7 +198,7 @@ fn authorization(
     }
     let value = joined(&[kind.as_bytes(), b" ", proof.expose()]);
     secrets.push(proof);
-    Ok(value)
+    Ok(Some(("Authorization", Secret::new(value))))
 }
 
 #[cfg(test)]

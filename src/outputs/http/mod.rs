@@ -7,6 +7,7 @@ pub(crate) mod body;
 mod gzip;
 pub(crate) mod head;
 mod part;
+pub(crate) mod percent;
 mod response;
 mod status;
 
@@ -156,10 +157,13 @@ impl HttpSession {
     fn handle_response(&mut self, request: Request, response: &Response) {
         let records: Vec<u32> = request.encoded.iter().map(|(_, records)| *records).collect();
         let redact = &|text: &str| self.head.redact(text);
-        let answers = self.service.classify(&Reply { response, records: &records, redact });
-        if matches!(response.status, 401 | 403) {
+        let reply = Reply { response, records: &records, redact };
+        let refusal = self.head.refusal(&reply);
+        if refusal.is_some() || matches!(response.status, 401 | 403) {
             self.events.push_back(Event::Unauthenticated);
         }
+
+        let answers = refusal.unwrap_or_else(|| self.service.classify(&reply));
         for (answer, (token, _)) in answers.into_iter().zip(request.encoded) {
             self.answer(token, answer);
         }
@@ -278,7 +282,8 @@ impl Session for HttpSession {
         request.loaded += 1;
         if request.loaded == request.pending.len() {
             let (service, batches) = (self.service.clone(), std::mem::take(&mut request.stored));
-            let job = move || body::encode(&*service, batches);
+            let sign = self.head.signing("POST", &request.path);
+            let job = move || body::encode(&*service, batches, sign);
             if request.bytes <= INLINE_BYTES_MAX {
                 let encoded = job();
                 self.handle_encoded(&encoded.batches);

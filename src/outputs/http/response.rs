@@ -19,6 +19,12 @@ pub(crate) struct Response {
     pub(crate) content_type: String,
     pub(crate) location: Option<String>,
     pub(crate) retry_after: Option<RetryAfter>,
+    /// The `Date` header of an error, in Unix milliseconds.
+    #[cfg(feature = "tls")]
+    pub(crate) date_ms: Option<i64>,
+    /// The `x-amzn-ErrorType` header, or an empty string.
+    #[cfg(feature = "tls")]
+    pub(crate) aws_error_type: String,
     pub(crate) body: Vec<u8>,
     /// Whether the body has a content coding that could not be decoded. It is then left empty.
     pub(crate) is_unreadable: bool,
@@ -67,6 +73,13 @@ impl Response {
             location: values("location").next(),
             retry_after: values("retry-after")
                 .find_map(|it| retry_after(&it, values("date").next())),
+            #[cfg(feature = "tls")]
+            date_ms: values("date")
+                .filter(|_| status >= 400)
+                .find_map(|date| httpdate::parse_http_date(&date).ok())
+                .map(crate::primitives::clock::unix_ms),
+            #[cfg(feature = "tls")]
+            aws_error_type: values("x-amzn-errortype").next().unwrap_or_default(),
             is_unreadable: body.is_none(),
             body: body.unwrap_or_default(),
             is_last: is_closed

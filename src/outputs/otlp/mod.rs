@@ -53,6 +53,8 @@ const API: HttpApi = HttpApi {
     request_bytes_max: REQUEST_BYTES_DEFAULT,
     content_type: "application/x-protobuf",
     token_kind: "Bearer",
+    #[cfg(feature = "tls")]
+    aws_service: Some("logs"),
     is_open_telemetry: true,
     #[cfg(feature = "cli")]
     probe: EmptyRequest {

@@ -2,6 +2,8 @@
 
 use zeroize::Zeroizing;
 
+#[cfg(all(feature = "http", feature = "tls"))]
+use crate::outputs::aws::{msk, signer::Signer};
 #[cfg(feature = "tls")]
 use crate::outputs::sasl::scram::Hash;
 #[cfg(feature = "tls")]
@@ -25,6 +27,9 @@ pub enum Credentials {
         /// extensions).
         extensions: Vec<String>,
     },
+    /// An AWS access key, which signs an OAUTHBEARER token or an HTTP request.
+    #[cfg(all(feature = "http", feature = "tls"))]
+    Aws(Signer),
 }
 
 impl Credentials {
@@ -35,6 +40,8 @@ impl Credentials {
             #[cfg(feature = "tls")]
             Credentials::Scram { hash, .. } => hash.mechanism(),
             Credentials::OauthBearer { .. } => "OAUTHBEARER",
+            #[cfg(all(feature = "http", feature = "tls"))]
+            Credentials::Aws(_) => "OAUTHBEARER",
         }
     }
 }
@@ -73,6 +80,11 @@ impl Exchange {
             Credentials::Scram { hash, username, password } => {
                 let (scram, message) = Scram::start(*hash, username, password.clone(), nonce);
                 (Self(State::Scram(Box::new(scram))), message)
+            }
+            #[cfg(all(feature = "http", feature = "tls"))]
+            Credentials::Aws(signer) => {
+                let token = msk::token(signer);
+                Self::start(&Credentials::OauthBearer { token, extensions: Vec::new() }, nonce)
             }
             Credentials::OauthBearer { token, extensions } => {
                 let pairs: String = extensions.iter().flat_map(|pair| ["\x01", pair]).collect();

@@ -11,7 +11,7 @@ use std::time::Duration;
 use zeroize::Zeroizing;
 
 use crate::config::{HttpUrl, ProxySettings, Settings};
-use crate::outputs::http::Response;
+use crate::outputs::http::{Response, percent};
 use crate::outputs::sasl::Secret;
 use crate::outputs::transport::blocking::Connection;
 use crate::outputs::transport::proxy::Tunnel;
@@ -159,14 +159,5 @@ pub(super) fn form(fields: &[(&str, &[u8])]) -> Secret {
 
 /// Percent-encodes all but the unreserved characters of RFC 3986.
 pub(super) fn escape(value: &[u8]) -> Secret {
-    let digit = |half: u8| b"0123456789ABCDEF"[usize::from(half)];
-    let mut escaped = Zeroizing::new(Vec::with_capacity(3 * value.len()));
-    for &byte in value {
-        if byte.is_ascii_alphanumeric() || b"-._~".contains(&byte) {
-            escaped.push(byte);
-        } else {
-            escaped.extend([b'%', digit(byte >> 4), digit(byte & 15)]);
-        }
-    }
-    Secret::new(escaped)
+    Secret::new(Zeroizing::new(percent::escape(value).into_bytes()))
 }

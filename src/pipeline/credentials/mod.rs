@@ -14,6 +14,8 @@
 //!
 //! Secrets are held in `Secret` and `Material`, which never print their contents.
 
+#[cfg(all(feature = "http", feature = "tls"))]
+mod aws;
 mod command;
 mod diagnostics;
 mod error;
@@ -52,6 +54,10 @@ fn issuer(settings: &Settings) -> Result<Option<Box<dyn Source<Credentials>>>, C
     #[cfg(feature = "http")]
     if let Some(url) = settings.sasl.token_endpoint() {
         return Ok(Some(Box::new(oauth::OauthClient::new(settings, url)?)));
+    }
+    #[cfg(all(feature = "http", feature = "tls"))]
+    if settings.aws.signs() {
+        return Ok(Some(Box::new(aws::AwsSource::new(settings)?)));
     }
     if let Some(command) = &settings.sasl.token_command {
         return Ok(Some(Box::new(TokenCommand::new(command, &settings.sasl))));

@@ -2,6 +2,7 @@
 //! cluster. A third-party consumer reads the records back.
 
 mod authentication;
+mod aws;
 mod broker_restart;
 mod chaos;
 mod cluster_recreated;

@@ -5,6 +5,7 @@ use zeroize::Zeroizing;
 
 use super::verdict::Verdict;
 use crate::outputs::api::{HttpApi, Paths};
+use crate::outputs::aws;
 use crate::outputs::http::head::Head;
 use crate::outputs::http::{Reply, Response, body};
 use crate::outputs::session::Answer;
@@ -32,11 +33,15 @@ pub(super) fn check(
     let head =
         Head::new(&settings.http.request, api.token_kind, &probe.connection_info(connection)?)?;
     let target = head.target(&api.path(&settings.topic));
-    let body = body::framed(api.probe.body, settings.batch.codec);
+    let body = body::framed(api.probe.body, settings.batch.codec, head.signing("POST", &target));
     let response = exchange(connection, head.post(&target, api.content_type), &body)
         .map_err(|error| probe.mismatch(error))?;
 
     let reply = Reply { response: &response, records: &[1], redact: &|text| head.redact(text) };
+    if let Some(answers) = head.refusal(&reply) {
+        return Err(answers.iter().find_map(Answer::reason).unwrap_or_default().into());
+    }
+
     let text = String::from_utf8_lossy(&response.body);
     let answers = (api.probe.classify)(&reply);
     let failure =
@@ -48,6 +53,9 @@ pub(super) fn check(
         400 | 422 => {
             let doubt = format!("a request without records got {reason}");
             return Ok(Verdict { doubt: Some(doubt), ..Verdict::default() });
+        }
+        401 | 403 if aws::host::service(probe.server.0).is_some() => {
+            Some("; check the sasl.* options, or set aws.credentials to log in with IAM")
         }
         401 | 403 => Some("; check the sasl.* options or http.headers"),
         404 | 405 => Some("; check the URL's scheme and path"),
@@ -85,7 +93,8 @@ fn index_block(probe: &Probe<'_>, head: &Head, bulk_target: &str) -> Option<&'st
     let base = bulk_target.split_once("/_bulk")?.0.trim_end_matches(&index);
     let target = format!("{base}{index}/_settings?flat_settings=true");
     let request = head.request("GET", &target, "application/json");
-    let response = exchange(&mut probe.connect().ok()?, request, b"\r\n").ok()?;
+    let end = head.signing("GET", &target)(b"") + "\r\n";
+    let response = exchange(&mut probe.connect().ok()?, request, end.as_bytes()).ok()?;
     let indices: Value = serde_json::from_slice(&response.body).ok()?;
     // An alias or data stream is writable as long as one of its indices is.
     let block = |index: &Value| BLOCKS.into_iter().find(|name| index["settings"][name] == "true");

@@ -1,0 +1,126 @@
+//! AWS's sources of keys, and refused signatures. tests/interop checks the signatures themselves.
+
+use std::sync::OnceLock;
+
+use crate::support::aws::{diagnose, ship};
+use crate::support::certificates;
+use crate::support::endpoint::Endpoint;
+use crate::support::test_env::TestEnv;
+
+const KEY: [(&str, &str); 3] = [
+    ("AWS_ACCESS_KEY_ID", "MADEUP"),
+    ("AWS_SECRET_ACCESS_KEY", "hunter1"),
+    ("AWS_SESSION_TOKEN", "hunter2/+="),
+];
+const JSON: &str = r#"{"AccessKeyId":"MADEUP","SecretAccessKey":"hunter1","Token":"hunter2/+=",
+    "Expiration":"2100-01-01T00:00:00Z"}"#;
+const XML: &str = "<AccessKeyId>MADEUP</AccessKeyId><SecretAccessKey>hunter1</SecretAccessKey>\
+    <SessionToken>hunter2/+=</SessionToken><Expiration>2001-01-01T00:00:00.5Z</Expiration>";
+const STORED: &str = r#"{"errors":false}"#;
+
+fn url(env: &TestEnv, scheme: &str, server: &Endpoint, source: &str) -> String {
+    let options = format!("codec=none&aws.region=eu-west-1&aws.credentials={source}");
+    env.url_with_scheme(scheme, &[server.address], &options)
+}
+
+fn header<'a>(request: &'a str, name: &str) -> &'a str {
+    request.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(": ")).unwrap_or("")
+}
+
+fn issue(request: &str) -> (u16, String) {
+    let line = request.lines().next().unwrap();
+    let has_token = header(request, "X-aws-ec2-metadata-token") == "hunter4";
+    let body = match line.replace("/latest/meta-data/iam/security-credentials", "/roles").as_str() {
+        "POST /" if request.ends_with("&WebIdentityToken=hunter3") => XML,
+        "GET /" if header(request, "Authorization") == "hunter3" => JSON,
+        "PUT /latest/api/token" => "hunter4",
+        "GET /roles/" if has_token => "shop\n",
+        "GET /roles/shop" if has_token => JSON,
+        _ => return (403, format!("denied: {request}")),
+    };
+    (200, body.to_owned())
+}
+
+#[test]
+fn each_source_gives_a_key_and_a_failure_names_no_secret() {
+    let env = TestEnv::new();
+    let issuer = Endpoint::start(issue);
+    let place = &*format!("http://{}", issuer.address);
+    let path = env.file("token");
+    let file = path.to_str().unwrap();
+    let web = [
+        ("AWS_ENDPOINT_URL_STS", place),
+        ("AWS_ROLE_ARN", "shop"),
+        ("AWS_WEB_IDENTITY_TOKEN_FILE", file),
+    ];
+    let container = [
+        ("AWS_CONTAINER_CREDENTIALS_FULL_URI", place),
+        ("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE", file),
+    ];
+    let instance = [("AWS_EC2_METADATA_SERVICE_ENDPOINT", place)];
+    let server = Endpoint::start(|_| (200, String::new()));
+    let usual = url(&env, "otlp", &server, "environment");
+
+    diagnose(&env, &usual, &instance, "set aws.credentials=instance");
+    assert_eq!(issuer.requests(), [""; 0]);
+
+    certificates::write(&path, "hunter5\n");
+    for variables in [&web[..], &container] {
+        let output = diagnose(&env, &usual, variables, "HTTP 403 denied");
+        assert!(!output.contains("hunter"), "{output}");
+    }
+
+    certificates::write(&path, "hunter3\n");
+    for variables in [&KEY[..], &web, &container] {
+        ship(&env, &usual, variables);
+    }
+    ship(&env, &url(&env, "otlp", &server, "instance"), &instance);
+    assert_eq!(server.requests().len(), 4);
+    for request in server.requests() {
+        assert!(request.contains("/eu-west-1/logs/aws4_request"), "{request}");
+        assert_eq!(header(&request, "X-Amz-Security-Token"), "hunter2/+=");
+    }
+}
+
+#[test]
+fn a_refused_request_is_kept_and_signed_anew() {
+    for (scheme, status) in [("otlp", 400), ("elasticsearch", 403)] {
+        let env = TestEnv::new();
+        let first = OnceLock::new();
+        let server = Endpoint::start(move |request| {
+            let time = header(request, "X-Amz-Date");
+            match time == first.get_or_init(|| time.to_owned()) {
+                true => (status, "ExpiredTokenException: hunter2/+=".to_owned()),
+                false => (200, STORED.to_owned()),
+            }
+        });
+
+        let output = ship(&env, &url(&env, scheme, &server, "environment"), &KEY);
+
+        assert!(server.requests().len() > 1 && !output.contains("hunter"), "{output}");
+    }
+}
+
+#[test]
+fn the_doctor_names_a_wrong_clock() {
+    let env = TestEnv::new();
+    let server = Endpoint::start(|request| (400, format!("Signature expired: {request}")));
+    let output = diagnose(&env, &url(&env, "otlp", &server, "environment"), &KEY, "host's clock");
+    assert!(output.contains("[REDACTED]") && !output.contains("hunter"), "{output}");
+}
+
+#[test]
+fn documents_can_omit_their_ids_and_a_conflict_then_proves_nothing() {
+    let env = TestEnv::new();
+    let first = OnceLock::new();
+    let conflict = r#"{"errors":true,"items":[{"create":{"status":409}}]}"#;
+    let server = Endpoint::start(move |_| {
+        (200, if first.set(()).is_ok() { conflict } else { STORED }.to_owned())
+    });
+    let url = url(&env, "elasticsearch", &server, "environment");
+
+    ship(&env, &format!("{url}&aws.service=aoss&elasticsearch.ids=false"), &KEY);
+
+    let retry = &server.requests()[1];
+    assert!(retry.contains("/aoss/") && retry.contains(r#"{"_index":"lines"}"#), "{retry}");
+}
