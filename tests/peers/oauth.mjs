@@ -14,8 +14,8 @@ const [library, host, port, plainPort, pem, lifetime, secret] = process.argv.sli
 const issuer = `https://${host}:${port}`;
 const keys = generateKeyPairSync("rsa", { modulusLength: 2048 });
 
-// The provider's notices would be taken for answers.
-console.info = console.error;
+// The provider's notices would be taken for answers, and its warnings are about production use.
+console.info = console.warn = () => {};
 const { default: Provider } = await import(`${library}/lib/index.js`);
 const client = { grant_types: ["client_credentials"], redirect_uris: [], response_types: [] };
 const provider = new Provider(issuer, {

@@ -104,7 +104,9 @@ fn start(command: &str) -> Result<Child, CommandError> {
 }
 
 fn spawn(command: &mut Command) -> io::Result<Child> {
-    command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
+    // The input is a pipe without a writer, because a bare root has no /dev/null.
+    let (input, _) = io::pipe()?;
+    command.stdin(input).stdout(Stdio::piped()).stderr(Stdio::piped());
     command.process_group(0).spawn()
 }
 
@@ -180,7 +182,8 @@ mod tests {
         output(&format!("echo printf x >{script}; chmod +x {script}; echo done")).unwrap();
 
         let verbose = "head -c 300000 /dev/zero >&2; printf x";
-        for command in [&script, &format!(". {script}"), "exec printf x", verbose] {
+        for command in [&script, &format!(". {script}"), "exec printf x", "cat; printf x", verbose]
+        {
             assert_eq!(&output(command).unwrap()[..], b"x", "{command}");
         }
     }

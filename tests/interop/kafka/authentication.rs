@@ -11,9 +11,10 @@ use logdrive::{Client, Config, Severity, Snapshot};
 use crate::kafka::peers::{Consumed, Peer, consume};
 use crate::kafka::reading;
 use crate::kafka::records::{Arrived, text};
-use crate::support::certificates;
 use crate::support::certificates::Authority;
+use crate::support::endpoint::Endpoint;
 use crate::support::scale::scaled;
+use crate::support::{certificates, wait};
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 /// Renewal can leave only 5% of a session's lifetime, which must cover the pauses of a busy broker.
@@ -127,6 +128,34 @@ fn check(kafka: &Peer, topic: &str, stats: &Snapshot, count: u64) -> Vec<Consume
     arrived.check("secured", count);
     assert_eq!(arrived.count(), count, "{topic}");
     consumed
+}
+
+#[test]
+fn a_session_outlives_renewals_until_the_broker_responds_with_an_error() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut kafka = secured("kafka-4", dir.path(), &[]);
+    kafka.execute("create logs 1 1 max.message.bytes=1000");
+    // The broker limits the session by the token's own expiry, which is an hour away.
+    let issuer =
+        Endpoint::start(|_| (200, format!(r#"{{"access_token":"{}","expires_in":1}}"#, token())));
+    let options = format!(
+        "codec=none&sasl.mechanism=oauthbearer&sasl.token_url=http://{}&sasl.assertion_file={}",
+        issuer.address,
+        dir.path().join("token").display()
+    );
+    let client = open(&mut kafka, dir.path(), "SASL_SSL", "logs", &options);
+    client.info("first");
+    client.flush(TIMEOUT).unwrap();
+
+    let before = client.stats().sender;
+    let renewals = || client.stats().sender.credentials_reloads - before.credentials_reloads;
+    wait::until("two renewals", || renewals() >= 2);
+    client.info("second");
+    client.flush(TIMEOUT).unwrap();
+    assert_eq!(client.stats().sender.rebinds, before.rebinds);
+
+    client.info("too large".repeat(200));
+    wait::until("a new connection", || client.stats().sender.rebinds > before.rebinds);
 }
 
 #[test]
