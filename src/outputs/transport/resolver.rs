@@ -150,7 +150,7 @@ mod tests {
         resolver.request(EndpointId(0), "former.invalid", 1);
         resolver.request(EndpointId(1), "localhost", 2);
         resolver.request(EndpointId(0), "localhost", 3);
-        resolve_all(&resolver.shared, &resolver.waker, None);
+        resolve_all(&resolver.shared, &resolver.waker, &Route::default());
         let answers = resolver.answers();
         let asked: Vec<_> =
             answers.iter().map(|a| (a.endpoint.0, a.host.as_str(), a.port)).collect();

@@ -142,3 +142,25 @@ fn an_invalid_secret_is_an_error_at_startup() {
         assert!(error.contains(expected), "{error}");
     }
 }
+
+#[test]
+#[cfg(feature = "http")]
+fn the_jwt_of_a_command_is_renewed_by_its_lifetime_even_if_a_file_is_broken() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("password");
+    fs::write(&path, "one").unwrap();
+    // The claims are {"iat":0,"exp":10}, and the shell's PID makes each token different.
+    let (mut poller, watch) = watch(&format!(
+        "sasl.mechanism=OAUTHBEARER&sasl.token_command=echo e30.eyJpYXQiOjAsImV4cCI6MTB9.$$\
+         &proxy.url=http://p&proxy.username=u&proxy.password_file={}",
+        path.display()
+    ));
+    let mut watch = watch.unwrap();
+    fs::remove_file(&path).unwrap();
+
+    assert!(reload(&mut poller, &mut watch, Moment(0)));
+    let due_at = watch.poll_timeout().unwrap();
+    assert!((7_500..=8_000).contains(&due_at.since(Moment(0)).as_millis()), "{due_at:?}");
+    assert!(reload(&mut poller, &mut watch, due_at));
+    assert_eq!(watch.change_since(1), Change::Renewed);
+}

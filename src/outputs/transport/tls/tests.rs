@@ -63,7 +63,7 @@ fn pair_of(ours: &Material, theirs: &Material, name: &str) -> io::Result<(Socket
     accepted.set_nonblocking(true).unwrap();
     let mut server = Socket::accepted(mio::net::TcpStream::from_std(accepted));
     server.encrypt(Acceptor::new(theirs).unwrap().start().unwrap());
-    let (mut client_stands, mut server_stands) = (false, Verification::Full);
+    let (mut client_stands, mut server_stands) = (false, false);
     while !(client_stands && server_stands) {
         client_stands = client_stands || client.connected()?;
         server_stands = server_stands || server.connected()?;
@@ -97,7 +97,7 @@ fn end(socket: &mut Socket) -> io::Result<usize> {
 fn bytes_arrive_in_order_through_buffers_that_are_full() {
     let (mut client, mut server) = pair(&material(), "localhost").unwrap();
     let sent: Vec<u8> = (0..8_000_000u32).map(|n| (n % 251) as u8).collect();
-    let (mut from, mut received, mut was_full) = (0, Vec::new(), Verification::Full);
+    let (mut from, mut received, mut was_full) = (0, Vec::new(), false);
     let mut buffer = [0; 65_536];
     while received.len() < sent.len() {
         // As much as the kernel takes, so that it is often full.
