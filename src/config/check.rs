@@ -7,6 +7,7 @@ use crate::batch::Codec;
 use crate::config::choices::{Discovery, Format, SaslMechanism, SpoolOrder};
 use crate::config::error::ConfigError;
 use crate::config::headers;
+use crate::config::login::LoginMechanism;
 use crate::config::settings::Settings;
 use crate::config::table::Groups;
 use crate::config::target::Target;
@@ -31,6 +32,7 @@ pub(super) fn check(settings: &Settings) -> Result<(), ConfigError> {
     check_tls(settings)?;
     check_aws(settings)?;
     check_oauth(settings)?;
+    check_kerberos(settings)?;
     check_sasl(settings)?;
     check_scheme(settings)?;
     check_http_credentials(settings)?;
@@ -92,7 +94,7 @@ fn check_local(settings: &Settings) -> Result<(), ConfigError> {
         _ if transport.standby.is_some() => ("standby", NO_SERVERS),
         _ if transport.discovery != Discovery::Hosts => ("discovery", NO_SERVERS),
         _ if settings.proxy.url.is_some() => ("proxy.url", NO_SERVERS),
-        _ if settings.sasl.mechanism != SaslMechanism::None => ("sasl.mechanism", NO_SERVERS),
+        _ if settings.sasl.login != LoginMechanism::NONE => ("sasl.mechanism", NO_SERVERS),
         _ if settings.spool.order != SpoolOrder::Strict => {
             ("spool.order", "a local output writes the oldest records first; remove the option")
         }
@@ -306,9 +308,9 @@ fn check_aws(settings: &Settings) -> Result<(), ConfigError> {
     if is_kafka && !target.tls && !sasl.insecure_cleartext {
         return contradiction(chosen, url, CLEARTEXT);
     }
-    if sasl.mechanism != SaslMechanism::None {
+    if sasl.login != LoginMechanism::NONE {
         let advice = "IAM needs no other login; remove the sasl.* options";
-        return contradiction(chosen, ("sasl.mechanism", sasl.mechanism.name()), advice);
+        return contradiction(chosen, ("sasl.mechanism", sasl.login.name()), advice);
     }
 
     for name in ["Authorization", "X-Amz-Content-Sha256", "X-Amz-Date", "X-Amz-Security-Token"] {
@@ -355,9 +357,39 @@ fn check_oauth(settings: &Settings) -> Result<(), ConfigError> {
     contradiction((option, url), others, advice)
 }
 
+fn check_kerberos(settings: &Settings) -> Result<(), ConfigError> {
+    let sasl = &settings.sasl;
+    let has_keytab = sasl.kerberos_keytab.is_some();
+    let has_cache = sasl.kerberos_ticket_cache.is_some();
+    let has_secret = sasl.username.is_some()
+        || sasl.password_file.is_some()
+        || sasl.password_variable.is_some()
+        || sasl.token_file.is_some()
+        || sasl.token_command.is_some();
+
+    let advice = match sasl.login {
+        LoginMechanism::Secret(_)
+            if has_keytab || has_cache || sasl.kerberos_principal.is_some() =>
+        {
+            "sasl.kerberos.* requires sasl.mechanism=gssapi"
+        }
+        LoginMechanism::Gssapi if settings.target.scheme.routing != Routing::Partitions => {
+            "GSSAPI requires the kafka output"
+        }
+        LoginMechanism::Gssapi if has_secret => {
+            "set sasl.kerberos.keytab and sasl.kerberos.principal, and no user, password or token"
+        }
+        LoginMechanism::Gssapi if has_keytab && has_cache => {
+            "set only one of sasl.kerberos.keytab and sasl.kerberos.ticket_cache"
+        }
+        LoginMechanism::Secret(_) | LoginMechanism::Gssapi => return Ok(()),
+    };
+    contradiction(("sasl.mechanism", sasl.login.name()), ("sasl.*", "(current values)"), advice)
+}
+
 fn check_sasl(settings: &Settings) -> Result<(), ConfigError> {
     let sasl = &settings.sasl;
-    let mechanism = ("sasl.mechanism", sasl.mechanism.name());
+    let mechanism = ("sasl.mechanism", sasl.login.name());
     let sources = |file: bool, other: bool| file as u8 + other as u8;
     let passwords = sources(sasl.password_file.is_some(), sasl.password_variable.is_some());
     let tokens = sources(sasl.token_file.is_some(), sasl.token_command.is_some());
@@ -434,7 +466,7 @@ fn check_http_credentials(settings: &Settings) -> Result<(), ConfigError> {
         let option = ("http.headers", &header.name);
         if header.is_named("Authorization") && sasl.mechanism != SaslMechanism::None {
             let advice = "both set the Authorization header; remove one";
-            return contradiction(option, ("sasl.mechanism", sasl.mechanism.name()), advice);
+            return contradiction(option, ("sasl.mechanism", sasl.login.name()), advice);
         }
         if is_exposed(&header.name) {
             return contradiction(option, url, CLEARTEXT);

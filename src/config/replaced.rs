@@ -24,6 +24,7 @@ use crate::outputs::transport::host::authority;
 const PASSWORDS: [&str; 3] =
     ["sasl.password_file", "sasl.password_variable", "sasl.assertion_file"];
 const TOKENS: [&str; 2] = ["sasl.token_file", "sasl.token_command"];
+const TICKETS: [&str; 2] = ["sasl.kerberos.keytab", "sasl.kerberos.ticket_cache"];
 const PROXY_PASSWORDS: [&str; 2] = ["proxy.password_file", "proxy.password_variable"];
 
 /// The URL with which an option was given.
@@ -197,6 +198,8 @@ impl Rules<'_> {
                 return !self.trusts_proxy(origin) && !self.has_any(&PROXY_PASSWORDS);
             }
             name if PROXY_PASSWORDS.contains(&name) => return !self.trusts_proxy(origin),
+            "sasl.mechanism" if self.has_any(&TICKETS) => false,
+            "sasl.kerberos.principal" | "sasl.kerberos.service_name" => !self.has_any(&TICKETS),
             "sasl.mechanism" => !self.has_any(&PASSWORDS) && !self.has_any(&TOKENS),
             "sasl.username" | "sasl.token_url" | "sasl.scope" | "sasl.audience" => {
                 !self.has_any(&PASSWORDS)

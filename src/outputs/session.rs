@@ -280,6 +280,12 @@ pub trait Session: Send {
         false
     }
 
+    /// Names whom the handshake is waiting for, if that is not the server. Only
+    /// [`Session::handle_timeout`] can then advance it.
+    fn awaited_party(&self) -> Option<&'static str> {
+        None
+    }
+
     /// Returns when the server's throttle ends, if there is one.
     fn throttled_until(&self) -> Option<Moment> {
         None

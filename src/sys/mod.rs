@@ -10,6 +10,7 @@ pub(crate) mod downcast;
 pub(crate) mod errno;
 pub(crate) mod faults;
 pub(crate) mod fs;
+pub(crate) mod gssapi;
 pub(crate) mod memory;
 mod module;
 pub(crate) mod os;

@@ -44,6 +44,7 @@ impl Probe<'_> {
             if let Some(event) = session.poll_event() {
                 return Ok(event);
             }
+            self.await_other_party(connection, session)?;
             while let Some(transmit) = session.poll_transmit() {
                 connection.write(&transmit.head)?;
             }
@@ -53,6 +54,19 @@ impl Probe<'_> {
             }
             session.handle_bytes(connection.now(), &bytes)?;
         }
+    }
+
+    fn await_other_party(&self, connection: &Connection, session: &mut dyn Session) -> Result<()> {
+        let deadline = connection.now().after(self.timeout);
+        while let Some(party) = session.awaited_party() {
+            let now = connection.now();
+            if now >= deadline {
+                return Err(format!("{TIMED_OUT} {party}").into());
+            }
+            std::thread::sleep(session.poll_timeout().unwrap_or(deadline).since(now));
+            session.handle_timeout(connection.now())?;
+        }
+        Ok(())
     }
 
     /// Builds the error for a response that is missing or cannot be parsed. It suggests checking

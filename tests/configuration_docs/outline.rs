@@ -197,6 +197,8 @@ pub const SECTIONS: &[Section] = &[
             "sasl.mechanism", "sasl.username", "sasl.password_file", "sasl.password_variable",
             "sasl.token_file", "sasl.token_command", "sasl.token_url", "sasl.assertion_file",
             "sasl.scope", "sasl.audience", "sasl.extensions", "sasl.insecure_cleartext",
+            "sasl.kerberos.keytab", "sasl.kerberos.ticket_cache", "sasl.kerberos.principal",
+            "sasl.kerberos.service_name",
         ],
         tuning: &[],
     },

@@ -245,6 +245,10 @@ journal)
     apt_unpack systemd-journal-remote libmicrohttpd12 libsystemd-shared
     ;;
 nginx | prometheus) apt_unpack "$peer" ;;
+krb5)
+    apt_unpack krb5-{kdc,admin-server,user} libkadm5{clnt,srv}-mit12 libkdb5-10 libgssrpc4 libss2 \
+        libverto1 libverto-libev1 libev4 libkrb5-3 libkrb5support0 libk5crypto3 libgssapi-krb5-2
+    ;;
 logrotate) apt_unpack logrotate libpopt0 ;;
 rsyslog-daemon) apt_unpack rsyslog libestr0 libfastjson4 ;;
 rsyslog-elasticsearch) apt_unpack "$peer" libcurl3-gnutls ;;

@@ -86,6 +86,7 @@ impl<'a> Trial<'a> {
         }
     }
 
+    #[allow(deprecated, reason = "the server needs no post-quantum algorithms")]
     fn handshake(self, chain: Vec<CertificateDer<'static>>, options: &str) -> Result<(), String> {
         let key = PrivateKeyDer::from_pem_file(self.openssl.path("leaf.key")).unwrap();
         let identity = CertifiedKey::new(chain, ring::sign::any_supported_type(&key).unwrap());
@@ -99,7 +100,7 @@ impl<'a> Trial<'a> {
         let env = TestEnv::new();
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let url = env.url_with_scheme("receivers+tls", &[listener.local_addr().unwrap()], options);
-        let client = logging_client(&url).unwrap();
+        let client = logging_client(&env, &url).unwrap();
         let (mut stream, _) = listener.accept().unwrap();
 
         let outcome = server.complete_io(&mut stream).map(drop).map_err(|_| failure_of(&client));
@@ -108,9 +109,10 @@ impl<'a> Trial<'a> {
     }
 }
 
-fn logging_client(url: &str) -> Result<Client, String> {
+fn logging_client(env: &TestEnv, url: &str) -> Result<Client, String> {
     let mut config = Config::from_url(url).map_err(|error| error.to_string())?;
     config.set("connect.timeout", "60s").unwrap();
+    config.set("spool.dir", &crate::path_string(&env.spool_dir())).unwrap();
     config.set("warnings", "false").unwrap();
     let client = Client::start(&config).map_err(|error| error.to_string())?;
     client.log(Severity::Info, "payload").unwrap();
@@ -338,7 +340,7 @@ fn the_roots_of_the_system_vouch_for_no_private_certificate() {
         let output = doctor.env("SSL_CERT_FILE", file("ca.pem")).output().unwrap();
         assert!(String::from_utf8_lossy(&output.stdout).contains(words), "{output:?}");
 
-        let error = logging_client(&url("tls.verify_name=false")).map(drop).unwrap_err();
+        let error = logging_client(&env, &url("tls.verify_name=false")).map(drop).unwrap_err();
         assert!(error.contains("set tls.ca_file"), "{error}");
     }
 }
@@ -370,7 +372,7 @@ fn openssl_takes_our_version_1_identity_with_a_key_like_javas_and_a_separate_int
                 openssl.path("client.pem").display(),
                 openssl.path(key).display()
             );
-            logging_client(&env.url_with_scheme("syslog+tls", &[address], &options))
+            logging_client(&env, &env.url_with_scheme("syslog+tls", &[address], &options))
         };
 
         let error = start("other.key").map(drop).unwrap_err();

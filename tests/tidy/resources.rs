@@ -24,6 +24,7 @@ const THREADS: &[(&str, &str)] = &[
     ("flush", "completes asynchronous flushes"),
     ("gzip", "compresses rotated log files"),
     ("idle", "does the periodic work of local outputs without records"),
+    ("login", "makes the Kerberos calls for one connection"),
     ("print", "copies records to the console"),
     ("resolve", "resolves host names"),
     ("secrets", "reloads credentials"),

@@ -38,6 +38,24 @@ fn with(url: &str, options: &[(&str, &str)]) -> Result<Settings, ConfigError> {
 }
 
 #[test]
+fn kerberos_needs_its_mechanism_kafka_and_one_source_of_tickets() {
+    let gssapi = ("sasl.mechanism", "gssapi");
+    let keytab = ("sasl.kerberos.keytab", "shop.keytab");
+    let sasl = with(KAFKA, &[gssapi, keytab]).unwrap().sasl;
+    assert_eq!(sasl.login, LoginMechanism::Gssapi);
+
+    for (url, options, words) in [
+        (KAFKA, &[keytab][..], "requires sasl.mechanism=gssapi"),
+        (RECEIVERS, &[gssapi], "requires the kafka output"),
+        (KAFKA, &[gssapi, ("sasl.username", "shop")], "no user"),
+        (KAFKA, &[gssapi, keytab, ("sasl.kerberos.ticket_cache", "KCM:")], "only one"),
+    ] {
+        let error = with(url, options).unwrap_err().to_string();
+        assert!(error.contains(words), "{error}");
+    }
+}
+
+#[test]
 fn a_replaced_url_keeps_only_the_options_that_the_new_output_can_use() {
     const FILE: &str = "file:///logs/app.log?rotate.bytes=1MiB&file.mode=640&layout={message}";
     const SECURE: &str = "kafka+tls://h1/logs?tls.ca_file=/ca.pem&sasl.mechanism=plain\

@@ -98,6 +98,14 @@ fn a_secret_that_is_set_on_its_own_applies_to_any_url() {
 }
 
 #[test]
+fn a_keytab_stays_with_its_servers() {
+    let old = "kafka://a/t?sasl.mechanism=gssapi&sasl.kerberos.keytab=/k&sasl.kerberos.principal=p";
+    for config in replacements(old, "kafka://b/t") {
+        assert!(assert_means(&config, "kafka://b/t").contains("sasl.kerberos.keytab"));
+    }
+}
+
+#[test]
 fn the_names_of_other_servers_are_verified() {
     for config in replacements("https://a/t?tls.ca_file=/ca&tls.verify_name=false", "https://b/t") {
         assert!(assert_means(&config, "https://b/t?tls.ca_file=/ca").contains("tls.verify_name"));

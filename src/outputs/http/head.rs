@@ -181,6 +181,9 @@ fn authorization(
             ("Basic", Secret::new(Zeroizing::new(STANDARD.encode(&*pair).into_bytes())))
         }
         Credentials::OauthBearer { token, .. } => (token_kind, token.clone()),
+        Credentials::Gssapi(_) => {
+            return Err(Broken("HTTP outputs do not support GSSAPI".to_owned()));
+        }
         #[cfg(feature = "tls")]
         Credentials::Aws(signer) => {
             secrets.extend(signer.keys.token.clone());

@@ -9,7 +9,7 @@ use crate::outputs::sasl::scram::Hash;
 #[cfg(feature = "tls")]
 use crate::outputs::sasl::scram::Scram;
 use crate::outputs::sasl::secret::joined;
-use crate::outputs::sasl::{NONCE_BYTES, PLAIN, SaslError, Secret, Step};
+use crate::outputs::sasl::{Gssapi, Login, NONCE_BYTES, PLAIN, SaslError, Secret, Step};
 
 /// A SASL mechanism and its credentials.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -20,6 +20,8 @@ pub enum Credentials {
     /// it.
     #[cfg(feature = "tls")]
     Scram { hash: Hash, username: String, password: Secret },
+    /// With GSSAPI (RFC 4752), both sides prove their identity with a Kerberos ticket.
+    Gssapi(Gssapi),
     /// OAUTHBEARER (RFC 7628) sends a token from an identity provider, so it is only safe with TLS.
     OauthBearer {
         token: Secret,
@@ -37,6 +39,7 @@ impl Credentials {
     pub fn mechanism(&self) -> &'static str {
         match self {
             Credentials::Plain { .. } => PLAIN,
+            Credentials::Gssapi(_) => "GSSAPI",
             #[cfg(feature = "tls")]
             Credentials::Scram { hash, .. } => hash.mechanism(),
             Credentials::OauthBearer { .. } => "OAUTHBEARER",
@@ -47,7 +50,11 @@ impl Credentials {
 }
 
 /// The state of one authentication. Its `Debug` output shows no contents.
-pub(crate) struct Exchange(State);
+pub(crate) struct Exchange {
+    state: State,
+    /// The first message, until it is polled.
+    first: Option<Zeroizing<Vec<u8>>>,
+}
 
 enum State {
     /// The client has nothing more to send, so any successful response completes the exchange.
@@ -55,6 +62,7 @@ enum State {
     /// An OAUTHBEARER token was sent. An empty response means success, and any other is the
     /// server's reason for refusing the token.
     Token,
+    Gssapi(Box<dyn Login>),
     #[cfg(feature = "tls")]
     Scram(Box<Scram>),
 }
@@ -66,25 +74,33 @@ impl std::fmt::Debug for Exchange {
 }
 
 impl Exchange {
-    /// Starts an exchange and returns its first message. `nonce` must be fresh random bytes.
+    /// Starts an exchange with the server `host`. `nonce` must be fresh random bytes.
     pub(crate) fn start(
         credentials: &Credentials,
         nonce: &[u8; NONCE_BYTES],
-    ) -> (Self, Zeroizing<Vec<u8>>) {
+        host: &str,
+    ) -> Result<Self, SaslError> {
         match credentials {
+            Credentials::Gssapi(Gssapi(initiator)) => {
+                Ok(Self { state: State::Gssapi(initiator.start(host)?), first: None })
+            }
             Credentials::Plain { username, password } => {
                 let message = joined(&[b"\0", username.as_bytes(), b"\0", password.expose()]);
-                (Self(State::AwaitingResult), message)
+                Ok(Self { state: State::AwaitingResult, first: Some(message) })
             }
             #[cfg(feature = "tls")]
             Credentials::Scram { hash, username, password } => {
                 let (scram, message) = Scram::start(*hash, username, password.clone(), nonce);
-                (Self(State::Scram(Box::new(scram))), message)
+                Ok(Self { state: State::Scram(Box::new(scram)), first: Some(message) })
             }
             #[cfg(all(feature = "http", feature = "tls"))]
             Credentials::Aws(signer) => {
                 let token = msk::token(signer);
-                Self::start(&Credentials::OauthBearer { token, extensions: Vec::new() }, nonce)
+                Self::start(
+                    &Credentials::OauthBearer { token, extensions: Vec::new() },
+                    nonce,
+                    host,
+                )
             }
             Credentials::OauthBearer { token, extensions } => {
                 let pairs: String = extensions.iter().flat_map(|pair| ["\x01", pair]).collect();
@@ -96,20 +112,29 @@ impl Exchange {
                 ]);
                 #[cfg(not(feature = "tls"))]
                 let _unused = nonce;
-                (Self(State::Token), message)
+                Ok(Self { state: State::Token, first: Some(message) })
             }
         }
     }
 
+    /// Returns the first message, or the one after [`Step::Wait`], once it is ready.
+    pub(crate) fn poll(&mut self) -> Result<Option<Zeroizing<Vec<u8>>>, SaslError> {
+        if let State::Gssapi(login) = &mut self.state {
+            return login.poll();
+        }
+        Ok(self.first.take())
+    }
+
     /// Processes a SASL message from the server, and returns what the client must do next.
     pub(crate) fn answer(&mut self, message: &[u8]) -> Result<Step, SaslError> {
-        match &mut self.0 {
+        match &mut self.state {
+            State::Gssapi(login) => Ok(login.answer(message)),
             State::AwaitingResult => Ok(Step::Done),
             State::Token if message.is_empty() => Ok(Step::Done),
             State::Token => {
                 // RFC 7628, 3.2.3: the client acknowledges the error, and the server then fails the
                 // exchange.
-                self.0 = State::AwaitingResult;
+                self.state = State::AwaitingResult;
                 Ok(Step::Send(joined(&[b"\x01"])))
             }
             #[cfg(feature = "tls")]
@@ -126,11 +151,17 @@ mod tests {
         Secret::new(Zeroizing::new(text.as_bytes().to_vec()))
     }
 
+    fn start(credentials: &Credentials) -> (Exchange, Zeroizing<Vec<u8>>) {
+        let mut exchange = Exchange::start(credentials, &[0; NONCE_BYTES], "broker").unwrap();
+        let first = exchange.poll().unwrap().unwrap();
+        (exchange, first)
+    }
+
     #[test]
     fn plain_is_one_message() {
         let credentials =
             Credentials::Plain { username: "alice".to_owned(), password: secret("wonder") };
-        let (mut exchange, first) = Exchange::start(&credentials, &[0; NONCE_BYTES]);
+        let (mut exchange, first) = start(&credentials);
         assert_eq!(&first[..], b"\0alice\0wonder");
         assert!(exchange.answer(b"") == Ok(Step::Done));
         assert!(!format!("{credentials:?} {exchange:?}").contains("wonder"));
@@ -140,7 +171,7 @@ mod tests {
     fn extensions_follow_the_token() {
         let extensions = vec!["a=1".to_owned(), "b=2".to_owned()];
         let credentials = Credentials::OauthBearer { token: secret("t"), extensions };
-        let (_, first) = Exchange::start(&credentials, &[0; NONCE_BYTES]);
+        let (_, first) = start(&credentials);
         assert_eq!(&first[..], b"n,,\x01auth=Bearer t\x01a=1\x01b=2\x01\x01");
     }
 
@@ -148,13 +179,13 @@ mod tests {
     fn a_refused_token_is_acknowledged_once() {
         let credentials =
             Credentials::OauthBearer { token: secret("ey.J"), extensions: Vec::new() };
-        let (mut exchange, first) = Exchange::start(&credentials, &[0; NONCE_BYTES]);
+        let (mut exchange, first) = start(&credentials);
         assert_eq!(&first[..], b"n,,\x01auth=Bearer ey.J\x01\x01");
         let Ok(Step::Send(reply)) = exchange.answer(b"{\"status\":\"invalid_token\"}") else {
             panic!("the reason is to be acknowledged")
         };
         assert_eq!(&reply[..], b"\x01");
-        let (mut exchange, _) = Exchange::start(&credentials, &[0; NONCE_BYTES]);
+        let (mut exchange, _) = start(&credentials);
         assert!(exchange.answer(b"") == Ok(Step::Done));
     }
 }

@@ -1,6 +1,6 @@
 //! The messages of the SASL mechanisms, without Kafka's framing or any I/O.
 //!
-//! [`Exchange`] is the client for PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 and OAUTHBEARER, and
+//! [`Exchange`] is the client for PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER and GSSAPI, and
 //! [`Users`] the server for PLAIN. Secrets are held only by [`Secret`] and [`Users`], which neither
 //! print them nor leave them in freed memory. No error contains a secret, and server messages have
 //! a size limit.
@@ -9,6 +9,7 @@ use thiserror::Error;
 use zeroize::Zeroizing;
 
 mod exchange;
+mod gssapi;
 #[cfg(feature = "tls")]
 mod scram;
 mod secret;
@@ -16,6 +17,7 @@ mod secret;
 mod users;
 
 pub(crate) use exchange::{Credentials, Exchange};
+pub(crate) use gssapi::{Gssapi, Initiator, Login};
 #[cfg(feature = "tls")]
 pub(crate) use scram::Hash;
 pub(crate) use secret::Secret;
@@ -32,10 +34,12 @@ pub(crate) const PLAIN: &str = "PLAIN";
 /// The number of random bytes in a client's SCRAM nonce.
 pub(crate) const NONCE_BYTES: usize = 18;
 
-/// What the client does next during SASL authentication: send a message, or finish.
+/// What the client does next during SASL authentication.
 #[derive(PartialEq, Eq)]
 pub(crate) enum Step {
     Send(Zeroizing<Vec<u8>>),
+    /// The next message comes from [`Exchange::poll`].
+    Wait,
     Done,
 }
 
@@ -57,4 +61,6 @@ pub(crate) enum SaslError {
     /// The server has failed to prove that it knows the password.
     #[error("the server's SCRAM signature is invalid")]
     ServerProof,
+    #[error("Kerberos: {0}")]
+    Kerberos(String),
 }

@@ -24,6 +24,7 @@ mod files;
 pub(crate) mod http;
 #[cfg(feature = "http")]
 mod jwt;
+mod kerberos;
 mod keyring;
 #[cfg(feature = "http")]
 mod oauth;
@@ -37,7 +38,7 @@ mod token_command;
 
 use std::sync::Arc;
 
-use crate::config::Settings;
+use crate::config::{LoginMechanism, Settings};
 use crate::outputs::sasl::Credentials;
 use crate::outputs::transport::Waker;
 use crate::primitives::ids::Moment;
@@ -58,6 +59,9 @@ fn issuer(settings: &Settings) -> Result<Option<Box<dyn Source<Credentials>>>, C
     #[cfg(all(feature = "http", feature = "tls"))]
     if settings.aws.signs() {
         return Ok(Some(Box::new(aws::AwsSource::new(settings)?)));
+    }
+    if settings.sasl.login == LoginMechanism::Gssapi {
+        return Ok(Some(Box::new(kerberos::TicketSource::new(&settings.sasl)?)));
     }
     if let Some(command) = &settings.sasl.token_command {
         return Ok(Some(Box::new(TokenCommand::new(command, &settings.sasl))));

@@ -13,6 +13,8 @@ mod exactly_once;
 mod example;
 mod interceptor;
 mod isolation;
+mod kdc;
+mod kerberos;
 mod keyed;
 mod leader_changes;
 mod model;

@@ -34,7 +34,7 @@ mod sasl;
 mod tests;
 
 pub(crate) use sasl::Authentication;
-use sasl::{Pending, SecretMessage, printable};
+use sasl::{Pending, Wait, printable};
 
 /// Which acknowledgement a batch waits for.
 ///
@@ -227,7 +227,7 @@ impl Session {
     }
 
     /// Handles the timers that are due: ends an expired throttle, reports an expiring SASL session,
-    /// and fails if a response is overdue.
+    /// continues a login, and fails if a response is overdue.
     pub(crate) fn handle_timeout(&mut self, now: Moment) -> Result<(), SessionError> {
         self.check_alive()?;
         self.unmute(now);
@@ -236,6 +236,9 @@ impl Session {
         if let Some(api) = overdue.map(|request| request.kind.api()) {
             let timeout = self.options.request_timeout;
             return Err(self.end(SessionError::RequestTimedOut { api, timeout }));
+        }
+        if self.exchange_poll_at().is_some() {
+            self.poll_exchange(now).map_err(|error| self.end(error))?;
         }
         if self.expires_at.take_if(|at| *at <= now).is_some() {
             self.events.push_back(Event::Expiring);
@@ -387,7 +390,10 @@ impl Session {
         let silence_ends = self.throttled_until;
         let due = |requests: &VecDeque<Request>| requests.front().map(|request| request.deadline);
         let due = [due(&self.unanswered), due(&self.unwritten)];
-        due.into_iter().chain([silence_ends, self.expires_at]).flatten().min()
+        due.into_iter()
+            .chain([silence_ends, self.expires_at, self.exchange_poll_at()])
+            .flatten()
+            .min()
     }
 
     /// Takes back the `head` buffer of a `Transmit` that has been written, for reuse in a later
@@ -711,11 +717,10 @@ impl Session {
             |api, ours| versions::highest_common(offered, api, ours).ok_or(SessionError::NoSasl);
         let handshake = common(ApiKey::SaslHandshake, SASL_HANDSHAKE)?;
         let authenticate = common(ApiKey::SaslAuthenticate, SASL_AUTHENTICATE)?;
-        let Authentication { credentials, nonce, .. } = authentication;
+        let Authentication { credentials, host, nonce, .. } = authentication;
         let mechanism = credentials.mechanism();
-        let (exchange, first) = Exchange::start(credentials, nonce);
-        let first = Some(SecretMessage(first));
-        let pending = Pending { versions, authenticate, exchange, first };
+        let exchange = Exchange::start(credentials, nonce, host)?;
+        let pending = Pending { versions, authenticate, exchange, wait: None };
         self.phase = Phase::Authenticating(Box::new(pending));
         let request = sasl_handshake::Request { mechanism };
         self.queue_request(now, handshake, Kind::SaslHandshake, |writer| request.encode(writer))?;
@@ -728,16 +733,30 @@ impl Session {
         now: Moment,
         response: &sasl_handshake::Response<'_>,
     ) -> Result<(), SessionError> {
-        let Phase::Authenticating(pending) = &mut self.phase else { return Ok(()) };
         if response.error != ErrorCode::None {
             return Err(SessionError::MechanismRefused {
                 offered: printable(&response.mechanisms.join(", ")),
             });
         }
-        match pending.first.take() {
-            Some(SecretMessage(first)) => self.send_sasl(now, &first),
-            None => Ok(()),
-        }
+        self.poll_exchange(now)
+    }
+
+    /// Sends the exchange's next message if that is ready, and otherwise sets a timer.
+    fn poll_exchange(&mut self, now: Moment) -> Result<(), SessionError> {
+        let Phase::Authenticating(pending) = &mut self.phase else { return Ok(()) };
+        let Some(message) = pending.exchange.poll()? else {
+            pending.wait = Some(Wait::after(pending.wait, now));
+            return Ok(());
+        };
+
+        pending.wait = None;
+        self.send_sasl(now, &message)
+    }
+
+    /// Returns when the exchange is polled next, if it owes the broker a message.
+    pub(crate) fn exchange_poll_at(&self) -> Option<Moment> {
+        let Phase::Authenticating(pending) = &self.phase else { return None };
+        pending.wait.map(|wait| wait.poll_at)
     }
 
     /// Handles a SaslAuthenticate response.
@@ -753,6 +772,7 @@ impl Session {
         let Phase::Authenticating(pending) = &mut self.phase else { return Ok(()) };
         match pending.exchange.answer(response.message)? {
             Step::Send(message) => self.send_sasl(now, &message),
+            Step::Wait => self.poll_exchange(now),
             Step::Done => {
                 self.phase = Phase::Ready(pending.versions);
                 self.events.push_back(Event::Ready);

@@ -6,19 +6,24 @@
 //! with a re-authentication.
 
 use std::sync::Arc;
-
-use zeroize::Zeroizing;
+use std::time::Duration;
 
 use crate::outputs::kafka::client::versions::Versions;
 use crate::outputs::sasl::{Credentials, Exchange, NONCE_BYTES};
+use crate::primitives::ids::Moment;
 
 /// A broker's error message is cut to this many characters.
 const MESSAGE_CHARS_MAX: usize = 300;
+/// The bounds of the pause between two polls for a message that another thread computes.
+const POLL_PAUSE_MIN: Duration = Duration::from_millis(1);
+const POLL_PAUSE_MAX: Duration = Duration::from_millis(100);
 
 /// The SASL parameters of a session.
 #[derive(Clone, Debug)]
 pub(crate) struct Authentication {
     pub credentials: Arc<Credentials>,
+    /// The server's host name.
+    pub host: String,
     /// Random bytes, fresh for each session.
     pub nonce: [u8; NONCE_BYTES],
     /// The percentage of the session's lifetime after which `Event::Expiring` is emitted. It is
@@ -32,17 +37,23 @@ pub(super) struct Pending {
     pub(super) versions: Versions,
     pub(super) authenticate: i16,
     pub(super) exchange: Exchange,
-    /// The client's first SASL message. It is held here until the broker has accepted the SASL
-    /// mechanism, and is then sent.
-    pub(super) first: Option<SecretMessage>,
+    /// Set while the broker waits for a message that `exchange` does not have yet.
+    pub(super) wait: Option<Wait>,
 }
 
-/// A message with a secret, which `Debug` does not print.
-pub(super) struct SecretMessage(pub(super) Zeroizing<Vec<u8>>);
+/// When to poll an exchange again.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Wait {
+    since: Moment,
+    pub(super) poll_at: Moment,
+}
 
-impl std::fmt::Debug for SecretMessage {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("SecretMessage(..)")
+impl Wait {
+    /// The pauses grow with the wait, so that a hanging KDC causes few wake-ups.
+    pub(super) fn after(earlier: Option<Self>, now: Moment) -> Self {
+        let since = earlier.map_or(now, |wait| wait.since);
+        let pause = (now.since(since) / 4).clamp(POLL_PAUSE_MIN, POLL_PAUSE_MAX);
+        Self { since, poll_at: now.after(pause) }
     }
 }
 

@@ -2,6 +2,8 @@
 
 #![cfg(feature = "receiver")]
 
+use zeroize::Zeroizing;
+
 use super::*;
 use crate::outputs::kafka::broker::{Broker, BrokerError, Handled};
 use crate::outputs::kafka::client::session::*;
@@ -15,8 +17,12 @@ const START: Moment = Moment(1_000_000_000);
 fn session(password: &str) -> Session {
     let password = Secret::new(Zeroizing::new(password.as_bytes().to_vec()));
     let credentials = Arc::new(Credentials::Plain { username: "alice".to_owned(), password });
-    let authentication =
-        Some(Authentication { credentials, nonce: [1; NONCE_BYTES], renew_percent: 90 });
+    let authentication = Some(Authentication {
+        credentials,
+        host: "broker".to_owned(),
+        nonce: [1; NONCE_BYTES],
+        renew_percent: 90,
+    });
     let options = SessionOptions {
         client_id: "sdk".to_owned(),
         accepts_notices: false,
