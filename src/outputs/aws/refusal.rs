@@ -25,6 +25,8 @@ const SIGNATURE: [&str; 12] = [
 ];
 /// Those that concern permissions.
 const PERMISSION: [&str; 4] = ["accessdenied", "access denied", "notauthorized", "not authorized"];
+const MISSING: [&str; 3] =
+    ["resourcenotfound", "log group does not exist", "log stream does not exist"];
 const THROTTLING: [&str; 2] = ["throttling", "rate exceeded"];
 /// AWS refuses a signature whose time differs from its own by more.
 const SKEW_SECONDS_MAX: i64 = 300;
@@ -36,6 +38,8 @@ pub(crate) enum Refusal {
     Clock(Option<i64>),
     Signature,
     Permission,
+    /// CloudWatch's log group or log stream does not exist.
+    Missing,
     Throttling,
 }
 
@@ -59,10 +63,11 @@ impl Refusal {
     /// Classifies an error by its text.
     pub(crate) fn of_message(message: &str) -> Option<Self> {
         let message = message.to_ascii_lowercase();
-        let kinds: [(&[&str], Self); 4] = [
+        let kinds: [(&[&str], Self); 5] = [
             (&CLOCK, Self::Clock(None)),
             (&SIGNATURE, Self::Signature),
             (&PERMISSION, Self::Permission),
+            (&MISSING, Self::Missing),
             (&THROTTLING, Self::Throttling),
         ];
         let found = kinds.iter().find(|(parts, _)| parts.iter().any(|it| message.contains(it)));
@@ -79,6 +84,7 @@ impl Refusal {
             Self::Clock(None) => "this host's clock seems to be wrong, so set it".to_owned(),
             Self::Signature => "check the AWS credentials and the region".to_owned(),
             Self::Permission => "check the AWS credentials and their access policies".to_owned(),
+            Self::Missing => "create the log group and its log stream".to_owned(),
             Self::Throttling => "check the service's quotas".to_owned(),
         }
     }
@@ -88,7 +94,7 @@ impl Refusal {
         let Response { status, retry_after, .. } = *reply.response;
         let (hint, scope) = match self {
             Self::Clock(_) | Self::Signature => (RetryHint::Denied, Scope::Server),
-            Self::Permission => (RetryHint::Denied, Scope::Topic),
+            Self::Permission | Self::Missing => (RetryHint::Denied, Scope::Topic),
             Self::Throttling => (RetryHint::Throttled, Scope::Topic),
         };
         // The server's text comes last, because it may be cut.

@@ -83,6 +83,7 @@ fn a_refusal_is_told_from_invalid_records() {
         (400, "x-amzn-ErrorType: ExpiredTokenException:http://a", "", Some(Signature)),
         (400, exact, "\x12\x1dThe security token is invalid", Some(Signature)),
         (400, exact, "AccessDeniedException", Some(Permission)),
+        (400, exact, "The specified log stream does not exist.", Some(Missing)),
         (400, exact, "Rate exceeded", Some(Throttling)),
         (400, exact, "failed to parse field [signature]", None),
         (200, late, "ExpiredTokenException", None),
