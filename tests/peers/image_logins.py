@@ -13,6 +13,10 @@ from pathlib import Path
 ROOT, USER = sys.argv[1:]
 COMMAND = "/usr/local/bin/logdrive"
 DATA = "/var/lib/logdrive"
+ANSWERS = {
+    "/token": b'{"access_token":"issued"}',
+    "/sts": b"<AccessKeyId>ISSUED</AccessKeyId><SecretAccessKey>made-up</SecretAccessKey>",
+}
 authorizations: list[str] = []
 
 
@@ -22,7 +26,7 @@ class Handler(BaseHTTPRequestHandler):
     def do_POST(self) -> None:
         self.rfile.read(int(self.headers["Content-Length"]))
         authorizations.append(self.headers["Authorization"])
-        body = b'{"access_token":"issued"}' if self.path == "/token" else b"{}"
+        body = ANSWERS.get(self.path, b"{}")
 
         self.send_response(200)
         self.send_header("Content-Length", str(len(body)))
@@ -65,6 +69,16 @@ def main() -> None:
     oauth = f"sasl.token_url={server}/token&sasl.username=shop&sasl.password_variable=SECRET"
     assert ship(f"{url}&{oauth}", SECRET="made-up") == "Bearer issued"
     assert ship(f"{url}&sasl.token_command={COMMAND} --version").startswith("Bearer logdrive")
+
+    Path(f"{ROOT}{DATA}/identity").write_text("made-up")
+    signature = ship(
+        f"{server}/v1/logs?aws.credentials=environment",
+        AWS_REGION="eu-west-1",
+        AWS_ENDPOINT_URL_STS=f"{server}/sts",
+        AWS_ROLE_ARN="shop",
+        AWS_WEB_IDENTITY_TOKEN_FILE=f"{DATA}/identity",
+    )
+    assert signature.startswith("AWS4-HMAC-SHA256 Credential=ISSUED/")
 
 
 if __name__ == "__main__":
