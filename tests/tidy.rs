@@ -66,7 +66,20 @@ const FORBIDDEN: &[(&str, &[&str])] = &[
 /// The order within a folder, lowest first: (folder, entries). Of that folder, a listed entry may
 /// use only the entries before it. The other entries and the items of `mod.rs` are above them all.
 const INNER_LAYERS: &[(&str, &[&str])] = &[
-    ("pipeline", &["losses", "shared", "encode", "direct", "sender", "batcher", "recovery"]),
+    (
+        "pipeline",
+        &[
+            "losses",
+            "shared",
+            "encode",
+            "direct",
+            "backoff",
+            "credentials",
+            "sender",
+            "batcher",
+            "recovery",
+        ],
+    ),
     ("client", &["level_filters", "flush", "to_value", "site", "lifecycle", "logger"]),
     (
         "client/logger",
@@ -125,7 +138,7 @@ const UNSAFE_IN: &[&str] = &[
 
 /// Where rustls's certificate verification may be replaced.
 const VERIFIERS_IN: &[&str] =
-    &["src/outputs/transport/tls/config.rs", "src/outputs/transport/tls/unverified.rs"];
+    &["src/outputs/transport/tls/config.rs", "src/outputs/transport/tls/verifier.rs"];
 /// Written in two pieces, so that this file passes its own check.
 const VERIFIERS: &[&str] = &[concat!("ServerCert", "Verifier"), concat!("danger", "ous()")];
 

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use crate::config::http_url::HttpUrl;
+use crate::config::proxy_variables::ENVIRONMENT;
 use crate::config::target::{is_place, parse_hosts, parse_proxy};
 use crate::config::value::{Accepts, Kind};
 use crate::config::{endpoint, headers};
@@ -51,6 +53,14 @@ pub(super) const VARIABLE: Kind = Kind::Text("1 to 128 of A-Z, a-z, 0-9, `_`", |
     (1..=128).contains(&text.len()) && text.bytes().all(legal)
 });
 
+pub(super) const AWS_NAME: Kind = Kind::Text("1 to 64 of a-z, 0-9, `-`", is_aws_name);
+
+/// Whether `text` can name a region or a service of AWS.
+pub(crate) fn is_aws_name(text: &str) -> bool {
+    let legal = |byte: u8| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-');
+    (1..=64).contains(&text.len()) && text.bytes().all(legal)
+}
+
 pub(super) const COMMAND: Kind = Kind::Text("1 to 4096 bytes without NUL", |text| {
     (1..=4096).contains(&text.len()) && !text.contains('\0')
 });
@@ -71,7 +81,21 @@ pub(super) const HTTP_HEADERS: Kind = Kind::Text(
 );
 
 pub(super) const PROXY: Kind =
-    Kind::Text("`http://host:port`, without credentials", |text| parse_proxy(text).is_some());
+    Kind::Text("`http://host:port`, without credentials, or `environment`", |text| {
+        text.trim() == ENVIRONMENT || parse_proxy(text).is_some()
+    });
+
+/// The URL is stored with the spool, so its query must not hold a secret.
+pub(super) const TOKEN_URL: Kind =
+    Kind::Text("an http or https URL, without credentials", |text| {
+        let mut names = text.split(['?', '&']).skip(1).filter_map(|pair| pair.split('=').next());
+        HttpUrl::parse(text).is_some() && !names.any(headers::is_credential)
+    });
+
+pub(super) const OAUTH_PARAMETER: Kind =
+    Kind::Text("1 to 2048 bytes without control characters", |text| {
+        (1..=2048).contains(&text.len()) && !text.contains(char::is_control)
+    });
 
 /// Accepts SASL OAUTHBEARER extensions, as defined in RFC 7628, section 3.1.
 pub(super) const SASL_EXTENSIONS: Kind = Kind::Text(

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use crate::batch::Codec;
 use crate::config::choices::{Discovery, Format, SaslMechanism, SpoolOrder};
-use crate::config::endpoint::Api;
 use crate::config::error::ConfigError;
 use crate::config::headers;
+use crate::config::login::LoginMechanism;
 use crate::config::settings::Settings;
 use crate::config::table::Groups;
 use crate::config::target::Target;
@@ -15,6 +15,7 @@ use crate::config::value::{display_bytes, display_duration};
 use crate::outputs::kafka::client::Acks;
 use crate::outputs::local::{LocalTarget, Rotation, RotationInterval, RotationStart};
 use crate::outputs::session::Routing;
+use crate::outputs::syslog::SYSLOG;
 use crate::sys::fs::file::Sync;
 
 const CLEARTEXT: &str = "credentials would be sent unencrypted; use a scheme with +tls, or set \
@@ -29,6 +30,9 @@ pub(super) fn check(settings: &Settings) -> Result<(), ConfigError> {
     check_times(settings)?;
     check_session(settings)?;
     check_tls(settings)?;
+    check_aws(settings)?;
+    check_oauth(settings)?;
+    check_kerberos(settings)?;
     check_sasl(settings)?;
     check_scheme(settings)?;
     check_http_credentials(settings)?;
@@ -47,8 +51,8 @@ pub(super) fn is_usable(option: &str, groups: &Groups, target: &Target) -> bool 
             !matches!(place, None | Some(LocalTarget::Stdout | LocalTarget::Stderr))
         }
         "layout" => place.is_some() || groups.client.is_in_memory,
-        "http" => Api::of(target.scheme).is_some(),
-        "tls" | "sasl" | "proxy" | "discovery" | "standby" => place.is_none(),
+        "http" => target.scheme.api.is_some(),
+        "tls" | "sasl" | "aws" | "proxy" | "discovery" | "standby" => place.is_none(),
         _ => option != "spool.order" || place.is_none(),
     }
 }
@@ -90,7 +94,7 @@ fn check_local(settings: &Settings) -> Result<(), ConfigError> {
         _ if transport.standby.is_some() => ("standby", NO_SERVERS),
         _ if transport.discovery != Discovery::Hosts => ("discovery", NO_SERVERS),
         _ if settings.proxy.url.is_some() => ("proxy.url", NO_SERVERS),
-        _ if settings.sasl.mechanism != SaslMechanism::None => ("sasl.mechanism", NO_SERVERS),
+        _ if settings.sasl.login != LoginMechanism::NONE => ("sasl.mechanism", NO_SERVERS),
         _ if settings.spool.order != SpoolOrder::Strict => {
             ("spool.order", "a local output writes the oldest records first; remove the option")
         }
@@ -224,11 +228,13 @@ fn check_session(settings: &Settings) -> Result<(), ConfigError> {
 fn check_tls(settings: &Settings) -> Result<(), ConfigError> {
     let tls = &settings.tls;
     let shown = |path: &Option<PathBuf>| path.as_ref().map(|path| path.display().to_string());
+    let has_tls_issuer = settings.sasl.token_endpoint().is_some_and(|url| url.is_tls);
     let given = [
-        ("tls.ca_file", shown(&tls.ca_file)),
+        ("tls.ca_file", shown(&tls.ca_file).filter(|_| !has_tls_issuer)),
         ("tls.certificate_file", shown(&tls.certificate_file)),
         ("tls.key_file", shown(&tls.key_file)),
         ("tls.server_name", tls.server_name.clone()),
+        ("tls.verify_name", (!tls.verify_name).then(|| "false".to_owned())),
         (
             "tls.insecure_skip_verification",
             tls.insecure_skip_verification.then(|| "true".to_owned()),
@@ -263,18 +269,127 @@ fn check_tls(settings: &Settings) -> Result<(), ConfigError> {
         }
     }
     match &tls.ca_file {
-        Some(authorities) if tls.insecure_skip_verification => contradiction(
+        Some(authorities) if tls.insecure_skip_verification && !has_tls_issuer => contradiction(
             ("tls.insecure_skip_verification", true),
             ("tls.ca_file", authorities.display()),
             "the CA file would be ignored; remove one of the two options",
+        ),
+        None if !tls.verify_name => contradiction(
+            ("tls.verify_name", false),
+            ("tls.ca_file", "(unset)"),
+            "anyone can get a certificate from a public CA; set tls.ca_file to the servers' own CA",
         ),
         Some(_) | None => Ok(()),
     }
 }
 
+fn check_aws(settings: &Settings) -> Result<(), ConfigError> {
+    let Settings { aws, sasl, target, .. } = settings;
+    let chosen = ("aws.credentials", aws.credentials.name());
+    if !aws.signs() {
+        if aws.region.is_some() || aws.service.is_some() {
+            let advice = "nothing would be signed; set aws.credentials";
+            return contradiction(("aws.*", "(set)"), chosen, advice);
+        }
+        return Ok(());
+    }
+    if !cfg!(all(feature = "http", feature = "tls")) {
+        let feature = if cfg!(feature = "http") { "tls" } else { "http" };
+        return Err(ConfigError::NotBuilt { option: chosen.0, value: chosen.1, feature });
+    }
+
+    let url = ("url", format!("{}://", target.scheme.name));
+    let is_kafka = target.scheme.routing == Routing::Partitions;
+    // `memory://` stands in for any destination.
+    if !is_kafka && target.scheme.api.is_none() && !settings.client.is_in_memory {
+        return contradiction(chosen, url, "it requires kafka or an HTTP output");
+    }
+    // Whoever reads a token for MSK can log in with it, while a signature is bound to its request.
+    if is_kafka && !target.tls && !sasl.insecure_cleartext {
+        return contradiction(chosen, url, CLEARTEXT);
+    }
+    if sasl.login != LoginMechanism::NONE {
+        let advice = "IAM needs no other login; remove the sasl.* options";
+        return contradiction(chosen, ("sasl.mechanism", sasl.login.name()), advice);
+    }
+
+    for name in ["Authorization", "X-Amz-Content-Sha256", "X-Amz-Date", "X-Amz-Security-Token"] {
+        if settings.http.templates.iter().any(|header| header.is_named(name)) {
+            let advice = "the signature sets this header; remove it";
+            return contradiction(chosen, ("http.headers", name), advice);
+        }
+    }
+    Ok(())
+}
+
+fn check_oauth(settings: &Settings) -> Result<(), ConfigError> {
+    let sasl = &settings.sasl;
+    let others = ("sasl.*", "(current values)");
+    let has_assertion = sasl.assertion_file.is_some();
+    let Some(url) = sasl.token_endpoint() else {
+        if has_assertion || sasl.scope.is_some() || sasl.audience.is_some() {
+            let advice = "sasl.assertion_file, sasl.scope and sasl.audience require sasl.token_url";
+            return contradiction(("sasl.token_url", "(unset)"), others, advice);
+        }
+        return Ok(());
+    };
+
+    let option = "sasl.token_url";
+    if !cfg!(feature = "http") {
+        return Err(ConfigError::NotBuilt { option, value: "https://", feature: "http" });
+    }
+
+    let secrets = [sasl.password_file.is_some(), sasl.password_variable.is_some(), has_assertion];
+    let advice = if sasl.mechanism != SaslMechanism::OauthBearer {
+        "set sasl.mechanism=oauthbearer"
+    } else if sasl.token_file.is_some() || sasl.token_command.is_some() {
+        "set only one of sasl.token_url, sasl.token_file and sasl.token_command"
+    } else if secrets.iter().filter(|is_set| **is_set).count() != 1 {
+        "set exactly one of sasl.password_file, sasl.password_variable and sasl.assertion_file"
+    } else if sasl.username.is_none() && !has_assertion {
+        "set sasl.username to the client ID"
+    } else if !url.is_tls && !url.is_loopback() && !sasl.insecure_cleartext {
+        "the client secret would be sent unencrypted; use https, or set \
+         sasl.insecure_cleartext=true on a trusted network"
+    } else {
+        return Ok(());
+    };
+    contradiction((option, url), others, advice)
+}
+
+fn check_kerberos(settings: &Settings) -> Result<(), ConfigError> {
+    let sasl = &settings.sasl;
+    let has_keytab = sasl.kerberos_keytab.is_some();
+    let has_cache = sasl.kerberos_ticket_cache.is_some();
+    let has_secret = sasl.username.is_some()
+        || sasl.password_file.is_some()
+        || sasl.password_variable.is_some()
+        || sasl.token_file.is_some()
+        || sasl.token_command.is_some();
+
+    let advice = match sasl.login {
+        LoginMechanism::Secret(_)
+            if has_keytab || has_cache || sasl.kerberos_principal.is_some() =>
+        {
+            "sasl.kerberos.* requires sasl.mechanism=gssapi"
+        }
+        LoginMechanism::Gssapi if settings.target.scheme.routing != Routing::Partitions => {
+            "GSSAPI requires the kafka output"
+        }
+        LoginMechanism::Gssapi if has_secret => {
+            "set sasl.kerberos.keytab and sasl.kerberos.principal, and no user, password or token"
+        }
+        LoginMechanism::Gssapi if has_keytab && has_cache => {
+            "set only one of sasl.kerberos.keytab and sasl.kerberos.ticket_cache"
+        }
+        LoginMechanism::Secret(_) | LoginMechanism::Gssapi => return Ok(()),
+    };
+    contradiction(("sasl.mechanism", sasl.login.name()), ("sasl.*", "(current values)"), advice)
+}
+
 fn check_sasl(settings: &Settings) -> Result<(), ConfigError> {
     let sasl = &settings.sasl;
-    let mechanism = ("sasl.mechanism", sasl.mechanism.name());
+    let mechanism = ("sasl.mechanism", sasl.login.name());
     let sources = |file: bool, other: bool| file as u8 + other as u8;
     let passwords = sources(sasl.password_file.is_some(), sasl.password_variable.is_some());
     let tokens = sources(sasl.token_file.is_some(), sasl.token_command.is_some());
@@ -292,8 +407,11 @@ fn check_sasl(settings: &Settings) -> Result<(), ConfigError> {
         {
             "set sasl.username and exactly one of sasl.password_file and sasl.password_variable"
         }
-        SaslMechanism::OauthBearer if has_user || passwords > 0 || tokens != 1 => {
-            "set exactly one of sasl.token_file and sasl.token_command, and no user or password"
+        SaslMechanism::OauthBearer
+            if sasl.token_url.is_none() && (has_user || passwords > 0 || tokens != 1) =>
+        {
+            "set exactly one of sasl.token_file and sasl.token_command, and no user or password; \
+             or set sasl.token_url"
         }
         SaslMechanism::Plain | SaslMechanism::OauthBearer
             if !settings.target.tls && !sasl.insecure_cleartext =>
@@ -315,7 +433,7 @@ fn check_sasl(settings: &Settings) -> Result<(), ConfigError> {
 /// Checks the options that only some outputs support.
 fn check_scheme(settings: &Settings) -> Result<(), ConfigError> {
     let (scheme, http) = (settings.target.scheme, &settings.http);
-    let is_http = Api::of(scheme).is_some();
+    let is_http = scheme.api.is_some();
     let has_http = http.path.is_some()
         || http.query.is_some()
         || http.headers.is_some()
@@ -325,7 +443,7 @@ fn check_scheme(settings: &Settings) -> Result<(), ConfigError> {
         ("http.*", "these options require the http, otlp or elasticsearch output")
     } else if settings.sasl.extensions.is_some() && is_http {
         ("sasl.extensions", "use http.headers with HTTP outputs")
-    } else if settings.proxy.url.is_some() && scheme.name == "syslog" {
+    } else if settings.proxy.url.is_some() && *scheme == SYSLOG {
         ("proxy.url", "a proxy hides the TCP shutdown that confirms syslog delivery")
     } else if !standby.is_empty() && scheme.routing == Routing::Partitions {
         ("standby", "a Kafka cluster fails over by itself; list its brokers in the URL")
@@ -348,7 +466,7 @@ fn check_http_credentials(settings: &Settings) -> Result<(), ConfigError> {
         let option = ("http.headers", &header.name);
         if header.is_named("Authorization") && sasl.mechanism != SaslMechanism::None {
             let advice = "both set the Authorization header; remove one";
-            return contradiction(option, ("sasl.mechanism", sasl.mechanism.name()), advice);
+            return contradiction(option, ("sasl.mechanism", sasl.login.name()), advice);
         }
         if is_exposed(&header.name) {
             return contradiction(option, url, CLEARTEXT);

@@ -6,6 +6,7 @@ use crate::batch::Codec;
 use crate::config::value::{Kind, OptionValue, Value, is_word};
 use crate::outputs::kafka::client::Acks;
 use crate::outputs::local::RotationInterval;
+use crate::outputs::options::{IndexName, SyslogFormat, SyslogFraming};
 use crate::record::Severity;
 use crate::record::directives::Directives;
 use crate::sys::fs::file::Sync;
@@ -42,10 +43,10 @@ macro_rules! words {
 
 /// Defines an option's enum together with its words.
 macro_rules! choices {
-    ($($(#[doc = $doc:literal])+ $name:ident {
+    ($($(#[$attribute:meta])+ $name:ident {
         $($(#[doc = $variant_doc:literal])+ $variant:ident = $word:literal $(| $alias:literal)?,)+
     })+) => {$(
-        $(#[doc = $doc])+
+        $(#[$attribute])+
         #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
         pub enum $name {
             $($(#[doc = $variant_doc])+ $variant,)+
@@ -208,6 +209,21 @@ choices! {
         /// An OAuth bearer token.
         OauthBearer = "OAUTHBEARER",
     }
+    /// Where the key for AWS's signatures comes from (`aws.credentials`).
+    ///
+    /// ```
+    /// # use logdrive::{Client, config::AwsCredentials};
+    /// let builder = Client::builder().aws_credentials(AwsCredentials::Environment);
+    /// ```
+    #[non_exhaustive]
+    AwsCredentials {
+        /// Nothing is signed.
+        None = "none",
+        /// The key, web identity or container endpoint that AWS's variables name.
+        Environment = "environment",
+        /// The metadata service of an EC2 instance.
+        Instance = "instance",
+    }
     /// How the destination's servers are found (`discovery`).
     ///
     /// ```
@@ -225,6 +241,10 @@ choices! {
         ZooKeeper = "zookeeper",
     }
 }
+
+words! { SyslogFormat { Rfc5424 = "rfc5424", Rfc3164 = "rfc3164", } }
+words! { SyslogFraming { Octets = "octets", Lines = "lines", } }
+words! { IndexName { Topic = "topic", Daily = "daily", Monthly = "monthly", } }
 
 // The acknowledgements that the server must collect (`acks`).
 words! {

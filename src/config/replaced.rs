@@ -21,8 +21,10 @@ use crate::config::value::Confidential;
 use crate::config::{Config, ConfigSource, URL, additional, check, url};
 use crate::outputs::transport::host::authority;
 
-const PASSWORDS: [&str; 2] = ["sasl.password_file", "sasl.password_variable"];
+const PASSWORDS: [&str; 3] =
+    ["sasl.password_file", "sasl.password_variable", "sasl.assertion_file"];
 const TOKENS: [&str; 2] = ["sasl.token_file", "sasl.token_command"];
+const TICKETS: [&str; 2] = ["sasl.kerberos.keytab", "sasl.kerberos.ticket_cache"];
 const PROXY_PASSWORDS: [&str; 2] = ["proxy.password_file", "proxy.password_variable"];
 
 /// The URL with which an option was given.
@@ -196,14 +198,19 @@ impl Rules<'_> {
                 return !self.trusts_proxy(origin) && !self.has_any(&PROXY_PASSWORDS);
             }
             name if PROXY_PASSWORDS.contains(&name) => return !self.trusts_proxy(origin),
+            "sasl.mechanism" if self.has_any(&TICKETS) => false,
+            "sasl.kerberos.principal" | "sasl.kerberos.service_name" => !self.has_any(&TICKETS),
             "sasl.mechanism" => !self.has_any(&PASSWORDS) && !self.has_any(&TOKENS),
-            "sasl.username" => !self.has_any(&PASSWORDS),
-            "sasl.extensions" => !self.has_any(&TOKENS),
+            "sasl.username" | "sasl.token_url" | "sasl.scope" | "sasl.audience" => {
+                !self.has_any(&PASSWORDS)
+            }
+            "sasl.extensions" => !self.has_any(&TOKENS) && !self.has_any(&["sasl.token_url"]),
             "sasl.insecure_cleartext" => !self.has_secret_for_any_url(),
             "tls.certificate_file" => !self.has_any(&["tls.key_file"]),
-            "tls.key_file" | "tls.insecure_skip_verification" => true,
+            "tls.key_file" | "tls.verify_name" | "tls.insecure_skip_verification" => true,
+            "aws.region" | "aws.service" => !self.has_any(&["aws.credentials"]),
             "http.request_bytes_max" => false,
-            _ => matches!(given.spec.group, "SASL" | "HTTP"),
+            _ => matches!(given.spec.group, "SASL" | "HTTP" | "AWS"),
         };
         is_for_server && !self.trusts_target(origin)
     }

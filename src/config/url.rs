@@ -3,14 +3,14 @@
 //! Standard URL parsers do not accept several hosts, so this is a custom one. It checks only
 //! syntax. An error never includes an authority with a user part, which may hold a password.
 
-use crate::config::endpoint::{self, Api};
 use crate::config::error::{ConfigError, excerpt, nearest};
 use crate::config::option::DESTINATION_PREFIX;
 use crate::config::percent::{decode, escape_fields, escape_time_formats};
 use crate::config::table::OPTIONS;
 use crate::config::target::{Target, parse_hosts};
-use crate::config::{local, quoting};
+use crate::config::{endpoint, local, quoting};
 use crate::outputs::SCHEMES;
+use crate::outputs::api::{OTLP_PATH, Paths};
 use crate::outputs::local::LocalTarget;
 use crate::outputs::request::HttpOptions;
 use crate::outputs::session::DATED;
@@ -42,11 +42,15 @@ pub(super) fn parse(url: &str) -> Result<Url, ConfigError> {
         let (topic, request) = Default::default();
         return Ok(Url { target, place: Some(place), topic, request, parameters });
     }
-    let [scheme, authority, path, query] = split(url)?;
+    // Heroku's `KAFKA_URL` repeats the scheme for each broker.
+    let repeats =
+        if base.starts_with("kafka+ssl://") { base.matches(NEXT_BROKER).count() } else { 0 };
+    let url = url.replacen(NEXT_BROKER, ",", repeats);
+    let [scheme, authority, path, query] = split(&url)?;
     let (target, is_prefixed) = parse_target(scheme, authority, path)?;
-    let (topic, options, request) = match Api::of(target.scheme) {
+    let (topic, options, request) = match target.scheme.api {
         Some(api) => {
-            let (path, topic) = api.split(path, is_prefixed);
+            let (path, topic) = endpoint::split(api.paths, path, is_prefixed);
             let (options, query) = split_query(query)?;
             (topic, options, request(path, query)?)
         }
@@ -78,7 +82,9 @@ pub(super) fn parse_otlp_endpoint(url: &str, is_base: bool) -> Result<Url, Confi
     let [scheme, authority, path, query] = split(url)?;
     let (target, _) = parse_target(&format!("otlp+{scheme}"), authority, path)?;
     let path = match is_base {
-        true => Api::Otlp.split(path, true).0.unwrap_or(endpoint::OTLP_PATH.to_owned()),
+        true => {
+            endpoint::split(Paths::Base(OTLP_PATH), path, true).0.unwrap_or(OTLP_PATH.to_owned())
+        }
         false => format!("/{path}"),
     };
     let request = request(Some(path), query.to_owned())?;
@@ -143,9 +149,10 @@ fn parse_target(scheme: &str, authority: &str, path: &str) -> Result<(Target, bo
     let lower = scheme.to_ascii_lowercase();
     let (name, tls, is_prefixed) = match (lower.as_str(), lower.split_once('+')) {
         ("http" | "https", _) if endpoint::is_otlp(path) => ("otlp", lower == "https", true),
+        ("kafka+ssl", _) => ("kafka", true, false),
         ("https", _) => ("http", true, false),
         (_, Some((name, "tls"))) => (name, true, false),
-        (_, Some((name @ ("otlp" | "elasticsearch"), web @ ("http" | "https")))) => {
+        (_, Some((name, web @ ("http" | "https")))) if takes_base_url(name) => {
             (name, web == "https", true)
         }
         (name, _) => (name, false, false),
@@ -160,6 +167,11 @@ fn parse_target(scheme: &str, authority: &str, path: &str) -> Result<(Target, bo
         _ => parse_hosts(authority, port)?,
     };
     Ok((Target::new(known, tls, hosts), is_prefixed))
+}
+
+fn takes_base_url(scheme: &str) -> bool {
+    let api = SCHEMES.iter().find(|known| known.name == scheme).and_then(|known| known.api);
+    api.is_some_and(|api| api.paths.fixed().is_some())
 }
 
 fn schemes() -> String {
@@ -197,6 +209,7 @@ fn problem<T>(text: String) -> Result<T, ConfigError> {
     Err(ConfigError::Url(text))
 }
 
+const NEXT_BROKER: &str = ",kafka+ssl://";
 const URL_BYTES_MAX: usize = 64 << 10;
 
 /// Splits a query into logdrive's options and the server's parameters.
@@ -216,6 +229,8 @@ fn split_query(query: &str) -> Result<(String, String), ConfigError> {
             Some("header" | "headers") => Some("http"),
             group => group,
         };
+        // Earlier versions have passed on names that resemble AWS's options, like `aws_region`.
+        let names = || names().filter(|option| !option.starts_with("aws."));
         let hint = match nearest(&name, names()) {
             Some(option) => format!("did you mean `{option}`?"),
             None if names().any(|option| option.split('.').next() == group) => {
@@ -276,12 +291,13 @@ mod tests {
         for (url, name, tls) in [
             ("kafka://h/t", "kafka", false),
             ("kafka+tls://h/t", "kafka", true),
+            ("kafka+ssl://a:9096,kafka+ssl://b:9096/t", "kafka", true),
             ("Receivers+TLS://h/t", "receivers", true),
         ] {
             let target = parse(url).unwrap().target;
             assert_eq!((target.scheme.name, target.tls), (name, tls), "{url}");
         }
-        let known = message("kafka+ssl://h/t");
+        let known = message("kafka+sasl://h/t");
         assert!(
             known.contains("kafka, receivers, syslog") && known.contains("optionally with +tls")
         );

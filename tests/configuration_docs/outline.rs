@@ -81,7 +81,8 @@ such as `rotate.bytes` for Kafka or `sasl.mechanism` for a file. An inherited `t
 an error for a server without TLS.
 
 It never inherits `http.path` and `http.query`. It inherits credentials, `http.headers`, `standby`,
-`discovery.file`, `tls.insecure_skip_verification` and `sasl.insecure_cleartext` only if the two URLs
+`discovery.file`, `tls.verify_name`, `tls.insecure_skip_verification` and `sasl.insecure_cleartext`
+only if the two URLs
 share a host and port. A warning names those that it does not inherit. Options that are set outside
 a URL apply to any URL, and such a credential also keeps the replaced URL's user name and
 `sasl.insecure_cleartext`.
@@ -170,7 +171,7 @@ pub const SECTIONS: &[Section] = &[
     Section {
         title: "HTTP, OTLP and Elasticsearch",
         introduction: "See docs/stores.md for the URLs of common log stores.",
-        common: &["http.headers", "http.path", "http.query", "elasticsearch.index"],
+        common: &["http.headers", "http.path", "http.query", "elasticsearch.index", "elasticsearch.ids"],
         tuning: &["http.request_bytes_max"],
     },
     Section {
@@ -184,7 +185,7 @@ pub const SECTIONS: &[Section] = &[
         introduction: "Append `+tls` to the scheme to enable TLS. See docs/security.md for examples.",
         common: &[
             "tls.ca_file", "tls.certificate_file", "tls.key_file", "tls.server_name",
-            "tls.insecure_skip_verification",
+            "tls.verify_name", "tls.insecure_skip_verification",
         ],
         tuning: &["credentials.reload_interval"],
     },
@@ -194,8 +195,17 @@ pub const SECTIONS: &[Section] = &[
             or a command.",
         common: &[
             "sasl.mechanism", "sasl.username", "sasl.password_file", "sasl.password_variable",
-            "sasl.token_file", "sasl.token_command", "sasl.extensions", "sasl.insecure_cleartext",
+            "sasl.token_file", "sasl.token_command", "sasl.token_url", "sasl.assertion_file",
+            "sasl.scope", "sasl.audience", "sasl.extensions", "sasl.insecure_cleartext",
+            "sasl.kerberos.keytab", "sasl.kerberos.ticket_cache", "sasl.kerberos.principal",
+            "sasl.kerberos.service_name",
         ],
+        tuning: &[],
+    },
+    Section {
+        title: "AWS",
+        introduction: "See [AWS](security.md#aws) for the sources of keys.",
+        common: &["aws.credentials", "aws.region", "aws.service"],
         tuning: &[],
     },
     Section {

@@ -146,10 +146,17 @@ python)
         opentelemetry-sdk==1.39.1 opentelemetry-exporter-otlp-proto-http==1.39.1 \
         opentelemetry-exporter-otlp-proto-grpc==1.39.1
     ;;
+aws) pip_install 'moto[s3]==5.2.5' flask flask-cors aws-msk-iam-sasl-signer-python==1.0.2 ;;
 node)
     require npm
     mkdir -p "$dir"
     [ -d "$dir/node_modules/kafkajs" ] || download npm install --no-audit --no-fund --prefix "$dir" kafkajs@2.2.4
+    ;;
+oauth)
+    require npm
+    mkdir -p "$dir"
+    [ -d "$dir/node_modules/oidc-provider" ] ||
+        download npm install --no-audit --no-fund --ignore-scripts --prefix "$dir" oidc-provider@8.8.1
     ;;
 kfake | lumberjack)
     require go
@@ -238,6 +245,10 @@ journal)
     apt_unpack systemd-journal-remote libmicrohttpd12 libsystemd-shared
     ;;
 nginx | prometheus) apt_unpack "$peer" ;;
+krb5)
+    apt_unpack krb5-{kdc,admin-server,user} libkadm5{clnt,srv}-mit12 libkdb5-10 libgssrpc4 libss2 \
+        libverto1 libverto-libev1 libev4 libkrb5-3 libkrb5support0 libk5crypto3 libgssapi-krb5-2
+    ;;
 logrotate) apt_unpack logrotate libpopt0 ;;
 rsyslog-daemon) apt_unpack rsyslog libestr0 libfastjson4 ;;
 rsyslog-elasticsearch) apt_unpack "$peer" libcurl3-gnutls ;;

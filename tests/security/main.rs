@@ -9,10 +9,14 @@
 mod support;
 
 mod authentication;
+mod aws;
 mod bad_peers;
 mod bad_server;
+mod openssl;
+mod private_certificates;
 mod rotation;
 mod secrets;
+mod tokens;
 
 use support::tls::{bundle, path_string, start, tls_arguments};
 

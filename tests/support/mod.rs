@@ -16,6 +16,7 @@ use logdrive::ids::{BatchIdentity, InstanceId};
 use logdrive::internals::outputs::kafka::wire::{Reader, header, produce};
 
 pub mod application;
+pub mod aws;
 pub mod build;
 pub mod c_program;
 pub mod certificates;
@@ -29,6 +30,7 @@ pub mod peers;
 pub mod process;
 pub mod proxy;
 pub mod random;
+pub mod renewal;
 pub mod scale;
 pub mod scripted;
 pub mod sidecar;

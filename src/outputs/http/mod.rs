@@ -7,6 +7,7 @@ pub(crate) mod body;
 pub(crate) mod gzip;
 pub(crate) mod head;
 mod part;
+pub(crate) mod percent;
 mod response;
 mod status;
 
@@ -14,13 +15,14 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::outputs::api::HttpApi;
 use crate::outputs::http::head::Head;
 pub(crate) use crate::outputs::http::part::Part;
 pub(crate) use crate::outputs::http::response::Response;
 pub(crate) use crate::outputs::http::status::Reply;
 use crate::outputs::session::{
-    Answer, BatchInfo, Broken, Connect, Event, Fault, Options, Outgoing, Rejected, Room, Session,
-    Source,
+    Answer, BatchInfo, Broken, Connect, ConnectionInfo, Event, Fault, Options, Outgoing, Rejected,
+    Room, Session, Source,
 };
 use crate::outputs::transmit::{Included, Job, Transmit, TransmitBatch};
 use crate::primitives::ids::Moment;
@@ -49,14 +51,11 @@ pub(crate) struct Form<'a> {
 
 /// The parts of an HTTP output that depend on the server's API.
 pub(crate) trait Service: Send + Sync {
+    fn api(&self) -> &'static HttpApi;
+
     /// Returns the default request target for a topic's records.
-    fn path(&self, topic: &str) -> String;
-
-    fn content_type(&self) -> &'static str;
-
-    /// Returns the word that precedes a token in the `Authorization` header, such as `Bearer`.
-    fn token_kind(&self) -> &'static str {
-        "Bearer"
+    fn path(&self, topic: &str) -> String {
+        self.api().path(topic)
     }
 
     /// Encodes the records that `part` yields. The body of a request is the concatenation of its
@@ -75,7 +74,8 @@ pub(crate) fn connect(options: &Options, service: impl Service + 'static) -> Con
     let http = options.http.clone();
     Box::new(move |info| {
         Ok(Box::new(HttpSession {
-            head: Head::new(&http, service.token_kind(), &info)?,
+            head: Head::new(&http, service.api().token_kind, &info)?,
+            next_head: None,
             service: service.clone(),
             request: None,
             is_closing: false,
@@ -91,6 +91,8 @@ pub(crate) fn connect(options: &Options, service: impl Service + 'static) -> Con
 struct HttpSession {
     service: Arc<dyn Service>,
     head: Head,
+    /// Replaces `head` at the next request. Until then, a response may quote the old credentials.
+    next_head: Option<Head>,
     request: Option<Request>,
     /// Whether the server has closed the connection or announced that it will.
     is_closing: bool,
@@ -155,10 +157,13 @@ impl HttpSession {
     fn handle_response(&mut self, request: Request, response: &Response) {
         let records: Vec<u32> = request.encoded.iter().map(|(_, records)| *records).collect();
         let redact = &|text: &str| self.head.redact(text);
-        let answers = self.service.classify(&Reply { response, records: &records, redact });
-        if matches!(response.status, 401 | 403) {
+        let reply = Reply { response, records: &records, redact };
+        let refusal = self.head.refusal(&reply);
+        if refusal.is_some() || matches!(response.status, 401 | 403) {
             self.events.push_back(Event::Unauthenticated);
         }
+
+        let answers = refusal.unwrap_or_else(|| self.service.classify(&reply));
         for (answer, (token, _)) in answers.into_iter().zip(request.encoded) {
             self.answer(token, answer);
         }
@@ -198,6 +203,9 @@ impl Session for HttpSession {
 
     fn send(&mut self, _now: Moment, batch: Outgoing<'_>) -> bool {
         let Outgoing { topic, token, header, body_bytes, batches_max, .. } = batch;
+        if let Some(head) = self.next_head.take_if(|_| self.request.is_none()) {
+            self.head = head;
+        }
         let request = self.request.get_or_insert_with(|| Request {
             path: self.head.target(&self.service.path(topic)),
             batches_max,
@@ -216,6 +224,11 @@ impl Session for HttpSession {
             source: batch.source,
         });
         true
+    }
+
+    fn update_credentials(&mut self, info: ConnectionInfo<'_>) -> bool {
+        self.next_head = Head::new(&self.head.options, self.service.api().token_kind, &info).ok();
+        self.next_head.is_some()
     }
 
     fn heartbeat(&mut self, _now: Moment) -> bool {
@@ -253,7 +266,7 @@ impl Session for HttpSession {
         if std::mem::replace(&mut request.has_started, true) {
             return Some(Transmit { head: Vec::new(), batch, tail: &[] });
         }
-        let head = self.head.post(&request.path, self.service.content_type());
+        let head = self.head.post(&request.path, self.service.api().content_type);
         Some(Transmit { head, batch, tail: &[] })
     }
 
@@ -269,7 +282,8 @@ impl Session for HttpSession {
         request.loaded += 1;
         if request.loaded == request.pending.len() {
             let (service, batches) = (self.service.clone(), std::mem::take(&mut request.stored));
-            let job = move || body::encode(&*service, batches);
+            let sign = self.head.signing("POST", &request.path);
+            let job = move || body::encode(&*service, batches, sign);
             if request.bytes <= INLINE_BYTES_MAX {
                 let encoded = job();
                 self.handle_encoded(&encoded.batches);
@@ -335,12 +349,8 @@ mod tests {
     struct Echo;
 
     impl Service for Echo {
-        fn path(&self, topic: &str) -> String {
-            format!("/{topic}")
-        }
-
-        fn content_type(&self) -> &'static str {
-            "text/plain"
+        fn api(&self) -> &'static HttpApi {
+            &crate::outputs::lines::API
         }
 
         /// Writes each record's value, with each `!` 50 times.
@@ -376,7 +386,8 @@ mod tests {
             acknowledgement_deadline: Duration::ZERO,
             request_bytes_max: 100,
             host: None,
-            by_name: Vec::new(),
+            syslog: Default::default(),
+            bulk: Default::default(),
             http: Default::default(),
         };
         connect(&options, Echo)

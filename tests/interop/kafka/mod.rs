@@ -2,6 +2,7 @@
 //! cluster. A third-party consumer reads the records back.
 
 mod authentication;
+mod aws;
 mod broker_restart;
 mod chaos;
 mod cluster_recreated;
@@ -12,9 +13,12 @@ mod exactly_once;
 mod example;
 mod interceptor;
 mod isolation;
+mod kdc;
+mod kerberos;
 mod keyed;
 mod leader_changes;
 mod model;
+mod oauth;
 mod peers;
 mod poison;
 mod reading;

@@ -4,15 +4,14 @@ use serde_json::Value;
 use zeroize::Zeroizing;
 
 use super::verdict::Verdict;
-use crate::config::Api;
+use crate::outputs::api::{HttpApi, Paths};
+use crate::outputs::aws;
 use crate::outputs::http::head::Head;
 use crate::outputs::http::{Reply, Response, body};
-use crate::outputs::lines::is_page;
-use crate::outputs::otlp;
 use crate::outputs::session::Answer;
+use crate::pipeline::credentials::http;
 use crate::tools::connection::{Connection, Probe, Result};
 
-const RESPONSE_BYTES_MAX: usize = 1 << 20;
 /// Phrases in the errors that Elasticsearch, Splunk, ClickHouse and Loki return for a request
 /// without records. They show that the request was authorized, so the check passes.
 const NO_RECORDS: [&str; 4] =
@@ -25,32 +24,26 @@ const BLOCKS: [&str; 4] = [
     "index.verified_before_close",
 ];
 
-pub(super) fn check(probe: &Probe<'_>, connection: &mut Connection, api: Api) -> Result<Verdict> {
+pub(super) fn check(
+    probe: &Probe<'_>,
+    connection: &mut Connection,
+    api: &HttpApi,
+) -> Result<Verdict> {
     let settings = probe.settings;
-    let (token_kind, content_type, body): (_, _, &[u8]) = match api {
-        Api::Lines => ("Bearer", "application/x-ndjson", b""),
-        Api::Bulk => ("ApiKey", "application/x-ndjson", b""),
-        // One empty `ResourceLogs`.
-        Api::Otlp => ("Bearer", "application/x-protobuf", b"\x0a\x00"),
-    };
-    let head = Head::new(&settings.http.request, token_kind, &probe.connection_info(connection)?)?;
-    let target = head.target(api.default_path().unwrap_or(&format!("/{}", settings.topic)));
-    let body = body::framed(body, settings.batch.codec);
-    let response = exchange(connection, head.post(&target, content_type), &body)
+    let head =
+        Head::new(&settings.http.request, api.token_kind, &probe.connection_info(connection)?)?;
+    let target = head.target(&api.path(&settings.topic));
+    let body = body::framed(api.probe.body, settings.batch.codec, head.signing("POST", &target));
+    let response = exchange(connection, head.post(&target, api.content_type), &body)
         .map_err(|error| probe.mismatch(error))?;
 
     let reply = Reply { response: &response, records: &[1], redact: &|text| head.redact(text) };
+    if let Some(answers) = head.refusal(&reply) {
+        return Err(answers.iter().find_map(Answer::reason).unwrap_or_default().into());
+    }
+
     let text = String::from_utf8_lossy(&response.body);
-    let answers = match api {
-        Api::Otlp => otlp::response::classify(&reply),
-        Api::Bulk if response.is_success() && !text.contains("\"errors\"") => {
-            reply.foreign("a bulk response")
-        }
-        Api::Lines if response.is_success() && is_page(&response.body) => {
-            reply.foreign("an API response")
-        }
-        Api::Bulk | Api::Lines => reply.by_status(),
-    };
+    let answers = (api.probe.classify)(&reply);
     let failure =
         answers.iter().find(|it| matches!(it, Answer::Retriable(_) | Answer::Rejected(_)));
     let reason = failure.and_then(Answer::reason).unwrap_or_default();
@@ -61,6 +54,9 @@ pub(super) fn check(probe: &Probe<'_>, connection: &mut Connection, api: Api) ->
             let doubt = format!("a request without records got {reason}");
             return Ok(Verdict { doubt: Some(doubt), ..Verdict::default() });
         }
+        401 | 403 if aws::host::service(probe.server.0).is_some() => {
+            Some("; check the sasl.* options, or set aws.credentials to log in with IAM")
+        }
         401 | 403 => Some("; check the sasl.* options or http.headers"),
         404 | 405 => Some("; check the URL's scheme and path"),
         415 => Some("; check the URL's scheme, or disable gzip with codec=none"),
@@ -69,7 +65,7 @@ pub(super) fn check(probe: &Probe<'_>, connection: &mut Connection, api: Api) ->
     if let Some(fix) = fix {
         return Err(format!("{reason}{fix}").into());
     }
-    if api == Api::Bulk
+    if matches!(api.paths, Paths::BaseAndIndex(_))
         && let Some(block) = index_block(probe, &head, &target)
     {
         return Err(format!("index {} is closed or read-only ({block})", settings.topic).into());
@@ -90,14 +86,15 @@ fn contains_phrase(text: &str, phrase: &str) -> bool {
 /// Also returns `None` if the settings cannot be read, which a user who may write is not always
 /// allowed to do.
 fn index_block(probe: &Probe<'_>, head: &Head, bulk_target: &str) -> Option<&'static str> {
-    if !probe.settings.by_name.contains(&("elasticsearch.index", "topic".to_owned())) {
+    if probe.settings.is_dated() {
         return None;
     }
     let index = format!("/{}", probe.settings.topic.to_ascii_lowercase());
     let base = bulk_target.split_once("/_bulk")?.0.trim_end_matches(&index);
     let target = format!("{base}{index}/_settings?flat_settings=true");
     let request = head.request("GET", &target, "application/json");
-    let response = exchange(&mut probe.connect().ok()?, request, b"\r\n").ok()?;
+    let end = head.signing("GET", &target)(b"") + "\r\n";
+    let response = exchange(&mut probe.connect().ok()?, request, end.as_bytes()).ok()?;
     let indices: Value = serde_json::from_slice(&response.body).ok()?;
     // An alias or data stream is writable as long as one of its indices is.
     let block = |index: &Value| BLOCKS.into_iter().find(|name| index["settings"][name] == "true");
@@ -105,20 +102,6 @@ fn index_block(probe: &Probe<'_>, head: &Head, bulk_target: &str) -> Option<&'st
 }
 
 fn exchange(connection: &mut Connection, head: Vec<u8>, framed: &[u8]) -> Result<Response> {
-    connection.write(&Zeroizing::new([&Zeroizing::new(head), framed].concat()))?;
-    let mut received = Vec::new();
-    while received.len() < RESPONSE_BYTES_MAX {
-        let bytes = connection.read()?;
-        received.extend_from_slice(&bytes);
-        while let Some((response, length)) = Response::parse(&received, bytes.is_empty())? {
-            if response.status >= 200 {
-                return Ok(response);
-            }
-            received.drain(..length);
-        }
-        if bytes.is_empty() {
-            return Err("the server closed the connection".into());
-        }
-    }
-    Err(format!("the response exceeds {RESPONSE_BYTES_MAX} bytes").into())
+    let request = Zeroizing::new([&Zeroizing::new(head), framed].concat());
+    Ok(http::exchange(connection, &request)?)
 }

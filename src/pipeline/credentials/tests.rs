@@ -2,7 +2,9 @@
 //! removed.
 
 use std::fs;
+use std::time::Duration;
 
+use super::files::SECRET_BYTES_MAX;
 use super::*;
 use crate::config::Config;
 use crate::outputs::transport::Poller;
@@ -49,8 +51,8 @@ fn a_password_is_the_first_line_and_is_read_again() {
     assert_eq!((secret_of(&watch), watch.generation), (b"two".to_vec(), 1));
     fs::remove_file(&path).unwrap();
     assert!(!reload(&mut poller, &mut watch, later(90)));
-    assert_eq!((secret_of(&watch), watch.failures), (b"two".to_vec(), 1), "used on");
-    assert!(watch.last_failure.contains("cannot read"), "{}", watch.last_failure);
+    assert_eq!((secret_of(&watch), watch.failures()), (b"two".to_vec(), 1), "used on");
+    assert!(watch.last_failure().contains("cannot read"), "{}", watch.last_failure());
     assert!(!format!("{:?}", watch.keyring()).contains("two"));
 }
 
@@ -86,7 +88,7 @@ fn a_token_command_runs_again_after_it_fails_and_after_its_token_is_refused() {
     }
     fs::write(&path, "first").unwrap();
     assert!(reload(&mut poller, &mut watch, second(91)));
-    assert_eq!(watch.poll_timeout(), Some(second(3_600)));
+    assert_eq!(watch.poll_timeout(), Some(second(91 + 3_600)));
 
     fs::write(&path, "second").unwrap();
     watch.reload_soon();
@@ -139,4 +141,26 @@ fn an_invalid_secret_is_an_error_at_startup() {
         let error = watch(&options).1.map(drop).unwrap_err().to_string();
         assert!(error.contains(expected), "{error}");
     }
+}
+
+#[test]
+#[cfg(feature = "http")]
+fn the_jwt_of_a_command_is_renewed_by_its_lifetime_even_if_a_file_is_broken() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("password");
+    fs::write(&path, "one").unwrap();
+    // The claims are {"iat":0,"exp":10}, and the shell's PID makes each token different.
+    let (mut poller, watch) = watch(&format!(
+        "sasl.mechanism=OAUTHBEARER&sasl.token_command=echo e30.eyJpYXQiOjAsImV4cCI6MTB9.$$\
+         &proxy.url=http://p&proxy.username=u&proxy.password_file={}",
+        path.display()
+    ));
+    let mut watch = watch.unwrap();
+    fs::remove_file(&path).unwrap();
+
+    assert!(reload(&mut poller, &mut watch, Moment(0)));
+    let due_at = watch.poll_timeout().unwrap();
+    assert!((7_500..=8_000).contains(&due_at.since(Moment(0)).as_millis()), "{due_at:?}");
+    assert!(reload(&mut poller, &mut watch, due_at));
+    assert_eq!(watch.change_since(1), Change::Renewed);
 }
