@@ -35,6 +35,10 @@
 //! An `open` end with a `TIME` is a *watermark*: the running client had accepted `RECORDS` records
 //! by then. Watermarks are neither merged, saved nor retried, because the next one follows soon.
 //!
+//! An end whose `INSTANCE` begins with the bytes `pause:` is a *pause*: a sidecar may not have read
+//! what was written from `FIRST` to `TIME`. It is stated as `cut`, and withdrawn as `exact`. It has
+//! no kind or field of its own, because earlier receivers would not store those.
+//!
 //! A close waits at most 2 s for this, and not at all for a server that is failing. Ends that could
 //! not be sent are saved in the slot, which then stays even without records. Whoever removes a
 //! drained orphan takes its ends into its own slot, so an outage leaves one such slot, with up to
@@ -61,6 +65,8 @@ const REASONS_MAX: usize = 16;
 const COUNT_MAX: u64 = 1 << 62;
 /// The field of refusals if there are none, and of an unknown time.
 const NONE: &str = "-";
+/// The first bytes of the ID of a pause.
+const PAUSE_PREFIX: &[u8] = b"pause:";
 
 /// How much is known. Of two statements, the later variant applies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -130,6 +136,18 @@ impl End {
         self.kind == EndKind::Open && self.time_ms.is_some()
     }
 
+    /// Turns a random ID into that of a pause.
+    #[cfg(feature = "cli")]
+    pub(crate) fn pause_id(mut random: InstanceId) -> InstanceId {
+        random.0[..PAUSE_PREFIX.len()].copy_from_slice(PAUSE_PREFIX);
+        random
+    }
+
+    /// Returns whether it states or withdraws a pause, and so belongs to no run.
+    pub(crate) fn is_pause(&self) -> bool {
+        self.instance.0.starts_with(PAUSE_PREFIX)
+    }
+
     /// Raises the number of calls that were refused for `reason`.
     pub(crate) fn set_refused(&mut self, reason: &str, total: u64) {
         let total = total.min(COUNT_MAX);
@@ -143,6 +161,7 @@ impl End {
     /// Returns whether it says that records were logged, or may have been lost.
     pub(crate) fn has_records(&self) -> bool {
         self.records > 0
+            || self.is_pause()
             || !self.refused.is_empty()
             || matches!(self.kind, EndKind::Cut | EndKind::Damaged)
     }
