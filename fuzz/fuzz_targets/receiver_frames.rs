@@ -66,6 +66,7 @@ fn handle_frame(frame: &[u8]) {
         Request::ApiVersions
         | Request::ApiVersionsUnsupported
         | Request::Ends(_)
+        | Request::Evidence(_)
         | Request::InitProducerId(_)
         | Request::JoinGroup
         | Request::Metadata(_)

@@ -29,6 +29,7 @@ pub mod identity;
 pub(crate) mod merge;
 pub(crate) mod origin;
 mod part;
+pub(crate) mod plain;
 pub mod reader;
 pub mod split;
 pub mod validate;

@@ -8,8 +8,9 @@ use thiserror::Error;
 use crate::outputs::kafka::errors::ErrorCode;
 use crate::outputs::kafka::wire::api_versions::ApiRange;
 use crate::outputs::kafka::wire::{
-    ApiKey, Reader, RequestHeader, WireError, api_versions, ends, fetch, find_coordinator,
-    init_producer_id, list_offsets, metadata, produce, sasl_authenticate, sasl_handshake,
+    ApiKey, Reader, RequestHeader, WireError, api_versions, ends, evidence, fetch,
+    find_coordinator, init_producer_id, list_offsets, metadata, produce, sasl_authenticate,
+    sasl_handshake,
 };
 
 /// The API versions that the receiver advertises and accepts.
@@ -30,6 +31,9 @@ pub(crate) const SASL: [ApiRange; 2] =
 
 /// The additional API that the receiver advertises if it takes the ends of instances.
 pub(crate) const ENDS: ApiRange = range(ApiKey::Ends, 0, 1);
+
+/// The additional API that the receiver advertises unless it is a relay.
+pub(crate) const EVIDENCE: ApiRange = range(ApiKey::Evidence, 0, 0);
 
 /// A request that a client sent.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -60,6 +64,8 @@ pub enum Request<'a> {
     ListOffsets(list_offsets::Request<'a>),
     /// Tells the ends of instances.
     Ends(ends::Request<'a>),
+    /// Asks for what a verifier needs besides the records.
+    Evidence(evidence::Request),
 }
 
 /// Why a request could not be decoded. The connection must be closed.
@@ -91,7 +97,7 @@ impl<'a> Request<'a> {
         let Some(range) = SUPPORTED
             .iter()
             .chain(&SASL)
-            .chain([&ENDS])
+            .chain([&ENDS, &EVIDENCE])
             .find(|range| range.api_key == header.api_key)
         else {
             return Err(unsupported);
@@ -132,6 +138,7 @@ impl<'a> Request<'a> {
                 sasl_authenticate::Request::decode(version, reader).map(Request::SaslAuthenticate)
             }
             Some(ApiKey::Ends) => ends::Request::decode(reader).map(Request::Ends),
+            Some(ApiKey::Evidence) => evidence::Request::decode(reader).map(Request::Evidence),
             None => return Err(unsupported),
         }?;
         Ok((header, request))

@@ -71,6 +71,10 @@ impl Users {
         Ok(Self { key, digests, dummy_digest })
     }
 
+    pub(crate) fn contains(&self, name: &str) -> bool {
+        self.digests.contains_key(name.as_bytes())
+    }
+
     /// Checks a SASL PLAIN message: an authorization identity (empty or the user name), the user
     /// name and the password, separated by NULs.
     pub fn check_plain(&self, message: &[u8]) -> bool {

@@ -13,7 +13,7 @@
 
 use std::collections::HashSet;
 use std::fs::{DirBuilder, File, OpenOptions};
-use std::io::{Read, Write};
+use std::io::{Read, Seek, SeekFrom, Write};
 use std::ops::RangeInclusive;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
@@ -30,6 +30,8 @@ use crate::sys::fs::file;
 const FILE_BYTES: u64 = 256 << 10;
 /// The most that is read of a file. Earlier versions wrote up to 1,000 lines of any length.
 const FILE_BYTES_MAX: u64 = 1_000 * (TEXT_BYTES_MAX as u64 + 2);
+/// A position in the directory is a file's number times this, plus a byte position in that file.
+const POSITIONS_PER_FILE: u64 = FILE_BYTES_MAX.next_power_of_two();
 /// The most files that wait for a sync. Older ones have long been written back.
 const UNSYNCED_MAX: usize = 100;
 
@@ -64,12 +66,41 @@ impl EndFiles {
                 continue;
             };
             newest_ms = Some(written_ms);
-            for mut end in self.text(number)?.lines().filter_map(End::parse) {
-                end.received_ms.get_or_insert(written_ms);
-                visit(end);
-            }
+            visit_lines(&self.bytes(number, 0)?, written_ms, visit);
         }
         Ok(newest_ms)
+    }
+
+    /// Calls `visit` with each end after `position`, which starts at 0, and advances it. Skips the
+    /// files that were last written before `since_ms`. Returns true if it has left further files
+    /// unread, because it has read `bytes_max`.
+    pub(crate) fn read_after(
+        &self,
+        position: &mut u64,
+        since_ms: i64,
+        bytes_max: u64,
+        visit: &mut dyn FnMut(End),
+    ) -> io::Result<bool> {
+        let wanted = *position / POSITIONS_PER_FILE..u64::MAX / POSITIONS_PER_FILE;
+        let mut read_bytes = 0;
+        for number in self.numbers()?.into_iter().filter(|number| wanted.contains(number)) {
+            if read_bytes >= bytes_max {
+                return Ok(true);
+            }
+
+            *position = (*position).max(number * POSITIONS_PER_FILE);
+            let Some(written_ms) = self.written_ms(number)?.filter(|it| *it >= since_ms) else {
+                continue;
+            };
+
+            // The receiver may still be writing the last line.
+            let bytes = self.bytes(number, *position % POSITIONS_PER_FILE)?;
+            let complete = bytes.iter().rposition(|byte| *byte == b'\n').map_or(0, |at| at + 1);
+            visit_lines(&bytes[..complete], written_ms, visit);
+            *position += complete as u64;
+            read_bytes += complete as u64;
+        }
+        Ok(false)
     }
 
     /// Calls `visit` with each end in the last `count` files.
@@ -116,14 +147,22 @@ impl EndFiles {
         Ok(layout::unless_deleted(modified)?.map(unix_ms))
     }
 
-    /// Returns the content of a file, which is empty if it has been deleted.
-    fn text(&self, number: u64) -> io::Result<String> {
+    /// Returns the content of a file from byte `start` on, which is empty if it has been deleted.
+    fn bytes(&self, number: u64, start: u64) -> io::Result<Vec<u8>> {
         let opened = file::open_private(&self.path(number), OpenOptions::new().read(true));
         let mut bytes = Vec::new();
-        if let Some(file) = layout::unless_deleted(opened)? {
-            file.take(FILE_BYTES_MAX).read_to_end(&mut bytes)?;
+        if let Some(mut file) = layout::unless_deleted(opened)? {
+            file.seek(SeekFrom::Start(start))?;
+            file.take(FILE_BYTES_MAX.saturating_sub(start)).read_to_end(&mut bytes)?;
         }
-        Ok(String::from_utf8_lossy(&bytes).into_owned())
+        Ok(bytes)
+    }
+}
+
+fn visit_lines(bytes: &[u8], written_ms: i64, visit: &mut dyn FnMut(End)) {
+    for mut end in String::from_utf8_lossy(bytes).lines().filter_map(End::parse) {
+        end.received_ms.get_or_insert(written_ms);
+        visit(end);
     }
 }
 

@@ -13,13 +13,13 @@ use std::time::Duration;
 use thiserror::Error;
 use zeroize::Zeroizing;
 
-use crate::outputs::kafka::broker::Broker;
+use crate::outputs::kafka::broker::Logins;
 use crate::outputs::sasl::{Users, UsersError};
 use crate::outputs::transport::private_file::Unreadable;
 use crate::outputs::transport::tls::{Acceptor, Files, Material, TlsError};
 use crate::outputs::transport::{Socket, private_file};
 use crate::primitives::ids::Moment;
-use crate::tools::receiver::options::Options;
+use crate::tools::receiver::options::{ExtraOptions, Options};
 
 const RELOAD_INTERVAL: Duration = Duration::from_secs(10);
 
@@ -50,30 +50,68 @@ pub enum GuardError {
         #[source]
         error: UsersError,
     },
-    /// The password file is accessible to users other than its owner.
+    /// The password file is accessible to users other than its owner and group.
     #[error("password file {0} is accessible to other users: chmod 600 it")]
     OpenToOthers(PathBuf),
 }
 
-type FileContents = (Material, Option<Zeroizing<Vec<u8>>>);
+#[derive(Default, PartialEq)]
+struct FileContents {
+    tls: Material,
+    writers: Option<UsersFile>,
+    readers: Option<UsersFile>,
+}
+
+#[derive(PartialEq)]
+struct UsersFile {
+    path: PathBuf,
+    text: Zeroizing<Vec<u8>>,
+}
+
+impl UsersFile {
+    fn read(path: &Path) -> Result<Self, GuardError> {
+        // Kubernetes gives a pod's group access to the files of a Secret.
+        if let Ok(metadata) = std::fs::metadata(path)
+            && metadata.permissions().mode() & 0o007 != 0
+        {
+            return Err(GuardError::OpenToOthers(path.to_owned()));
+        }
+        Ok(Self { path: path.to_owned(), text: private_file::read(path)? })
+    }
+
+    fn parse(&self) -> Result<Arc<Users>, GuardError> {
+        let named = |error| GuardError::Users { path: self.path.clone(), error };
+        Users::parse(&self.text).map(Arc::new).map_err(named)
+    }
+}
 
 /// Applies TLS and SASL authentication to new connections.
 pub(crate) struct Authenticator {
     tls: Option<Files>,
     users_file: Option<PathBuf>,
+    readers_file: Option<PathBuf>,
     acceptor: Option<Acceptor>,
-    users: Option<Arc<Users>>,
+    logins: Arc<Logins>,
     loaded: FileContents,
     next_reload: Moment,
 }
 
 impl Authenticator {
-    pub(crate) fn new(options: &Options, now: Moment) -> Result<Self, GuardError> {
+    pub(crate) fn new(
+        options: &Options,
+        extra: &ExtraOptions,
+        now: Moment,
+    ) -> Result<Self, GuardError> {
         let mut auth = Self {
             tls: options.tls.clone(),
             users_file: options.sasl_users.clone(),
+            readers_file: extra.sasl_readers.clone(),
             acceptor: None,
-            users: None,
+            logins: Arc::new(Logins {
+                reading_writers: extra.readers.clone(),
+                may_writers_read: options.consumers,
+                ..Logins::default()
+            }),
             loaded: FileContents::default(),
             next_reload: now.after(RELOAD_INTERVAL),
         };
@@ -83,7 +121,7 @@ impl Authenticator {
 
     /// Reloads the files if [`RELOAD_INTERVAL`] has passed since the last attempt.
     pub(crate) fn reload_if_due(&mut self, now: Moment) -> Result<(), GuardError> {
-        if now < self.next_reload || (self.tls.is_none() && self.users_file.is_none()) {
+        if now < self.next_reload {
             return Ok(());
         }
         self.reload(now)
@@ -103,41 +141,38 @@ impl Authenticator {
         Ok(())
     }
 
-    /// Makes `broker` require SASL authentication, if users are configured.
-    pub(crate) fn require_sasl(&self, broker: Broker) -> Broker {
-        match &self.users {
-            Some(users) => broker.with_users(users.clone()),
-            None => broker,
-        }
+    pub(crate) fn logins(&self) -> Arc<Logins> {
+        Arc::clone(&self.logins)
+    }
+
+    /// Returns a name that was given the right to read, but belongs to no user.
+    pub(crate) fn unknown_reader(&self) -> Option<&String> {
+        let is_user = |name: &str| self.logins.writers.iter().any(|users| users.contains(name));
+        self.logins.reading_writers.iter().find(|name| !is_user(name))
     }
 
     fn load(&mut self) -> Result<(), GuardError> {
-        let material = self.tls.as_ref().map(Files::read).transpose()?.unwrap_or_default();
-        let users = self.users_file.as_deref().map(read_users).transpose()?;
-        let now = (material, users);
-        if now == self.loaded {
+        let contents = FileContents {
+            tls: self.tls.as_ref().map(Files::read).transpose()?.unwrap_or_default(),
+            writers: self.users_file.as_deref().map(UsersFile::read).transpose()?,
+            readers: self.readers_file.as_deref().map(UsersFile::read).transpose()?,
+        };
+        if contents == self.loaded {
             return Ok(());
         }
-        let accept = |files: &Files| Acceptor::new(&now.0).map_err(|error| files.locate(error));
+
+        let accept = |files: &Files| Acceptor::new(&contents.tls).map_err(|it| files.locate(it));
         let acceptor = self.tls.as_ref().map(accept).transpose()?;
-        let users = match (&now.1, &self.users_file) {
-            (Some(text), Some(path)) => {
-                let users = Users::parse(text);
-                let named = |error| GuardError::Users { path: path.clone(), error };
-                Some(Arc::new(users.map_err(named)?))
-            }
-            (Some(_), None) | (None, _) => None,
+        let logins = Logins {
+            writers: contents.writers.as_ref().map(UsersFile::parse).transpose()?,
+            readers: contents.readers.as_ref().map(UsersFile::parse).transpose()?,
+            reading_writers: self.logins.reading_writers.clone(),
+            may_writers_read: self.logins.may_writers_read,
         };
-        (self.acceptor, self.users, self.loaded) = (acceptor, users, now);
+
+        self.acceptor = acceptor;
+        self.logins = Arc::new(logins);
+        self.loaded = contents;
         Ok(())
     }
-}
-
-fn read_users(path: &Path) -> Result<Zeroizing<Vec<u8>>, GuardError> {
-    if let Ok(metadata) = std::fs::metadata(path)
-        && metadata.permissions().mode() & 0o077 != 0
-    {
-        return Err(GuardError::OpenToOthers(path.to_owned()));
-    }
-    Ok(private_file::read(path)?)
 }

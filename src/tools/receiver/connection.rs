@@ -210,6 +210,9 @@ impl Connection {
         if !self.replies.sendable().is_empty() {
             return (quiet >= options.progress_timeout).then_some(Refusal::TooSlow);
         }
+        if self.replies.reading.is_some() {
+            return None;
+        }
         if !self.served && now.since(self.accepted) >= options.first_frame_timeout {
             return Some(Refusal::FirstFrameTimeout);
         }

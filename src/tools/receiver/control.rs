@@ -15,6 +15,7 @@ use crate::sys::sync::mutex::Mutex;
 pub(crate) struct Control {
     stop_by: OnceLock<Moment>,
     reload_requested: AtomicBool,
+    has_read: AtomicBool,
     /// The active segments that the loop must replace with new ones.
     rolls: Mutex<BTreeSet<PathBuf>>,
     /// Those that it has closed, but could not replace, for example on a full disk.
@@ -27,6 +28,7 @@ impl Control {
         Self {
             stop_by: OnceLock::new(),
             reload_requested: AtomicBool::new(false),
+            has_read: AtomicBool::new(false),
             rolls: Mutex::default(),
             closed: Mutex::default(),
             waker,
@@ -50,6 +52,19 @@ impl Control {
     pub(crate) fn take_reload_request(&self) -> bool {
         // Relaxed: the flag publishes no other data.
         self.reload_requested.swap(false, Ordering::Relaxed)
+    }
+
+    /// Tells the loop that the read thread has finished a response.
+    pub(crate) fn report_read(&self) -> io::Result<()> {
+        // Release: pairs with `take_read_report`, after which the loop finds the response.
+        self.has_read.store(true, Ordering::Release);
+        self.waker.wake()
+    }
+
+    /// Returns whether the read thread has finished a response since the last call.
+    pub(crate) fn take_read_report(&self) -> bool {
+        // Acquire: pairs with `report_read`.
+        self.has_read.swap(false, Ordering::Acquire)
     }
 
     /// Asks the loop to start a new segment after each of these active ones.

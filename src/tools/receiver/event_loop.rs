@@ -72,8 +72,12 @@ enum End {
 impl From<ServeError> for End {
     fn from(error: ServeError) -> Self {
         let refusal = match error {
-            ServeError::Broker(BrokerError::Unauthenticated) => Refusal::Unauthenticated,
-            ServeError::Broker(_) | ServeError::Encode(_) => Refusal::Malformed,
+            ServeError::Broker(BrokerError::Unauthenticated | BrokerError::ReadOnly) => {
+                Refusal::Unauthenticated
+            }
+            ServeError::Broker(_) | ServeError::Encode(_) | ServeError::Read(_) => {
+                Refusal::Malformed
+            }
             ServeError::RefusedWithoutAnswer => return Self::Gone,
         };
         Self::Refused(refusal, error.to_string())
@@ -107,7 +111,7 @@ pub(crate) struct EventLoop {
     ready: VecDeque<usize>,
     /// Connections with responses that wait for a sync or for the next hop.
     holding: Vec<usize>,
-    /// The connections whose request waits for records or for a relay, with their deadlines.
+    /// The connections whose request waits for records, a read or a relay, with their deadlines.
     waiting: BTreeMap<usize, Moment>,
     service: Service,
     auth: Authenticator,
@@ -309,7 +313,8 @@ impl EventLoop {
         let token = Token(FIRST_CONNECTION + self.connections.vacant_key());
         transport::socket::register(self.poll.registry(), socket.source(), token)?;
         let broker = Broker::new(host, port, names::is_topic).taking_ends();
-        let broker = self.auth.require_sasl(broker);
+        let broker = broker.serving_evidence(self.options.forward.is_none());
+        let broker = broker.with_logins(self.auth.logins());
         let bytes_max = self.options.connection_bytes_max;
         self.connections.insert(Connection::new((socket, address), broker, bytes_max, now));
         *self.open_by_address.entry(address).or_default() += 1;
@@ -352,7 +357,7 @@ impl EventLoop {
         for _ in 0..READS_PER_TURN {
             self.handle_frames(index, now)?;
             let connection = &mut self.connections[index];
-            if drained || connection.replies.is_backed_up() {
+            if drained || connection.replies.is_blocking() {
                 break;
             }
             match connection.receive(now)? {
@@ -374,9 +379,9 @@ impl EventLoop {
         if all_handled && connection.has_ended() && is_over {
             return Err(End::Gone);
         }
-        // Nothing is read or handled while responses are backed up. Socket readiness or the next
-        // sync requeues the connection.
-        let waits = connection.replies.is_backed_up() || (drained && all_handled);
+        // Nothing is read or handled while responses are backed up or being read. Socket readiness,
+        // the next sync or the read thread requeues the connection.
+        let waits = connection.replies.is_blocking() || (drained && all_handled);
         Ok(!waits)
     }
 
@@ -482,7 +487,8 @@ impl EventLoop {
 
     /// Requeues waiting requests if there is progress or their deadline has passed.
     fn wake_waiting(&mut self, now: Moment) {
-        let has_progress = self.service.take_progress();
+        let has_read = self.control.take_read_report();
+        let has_progress = self.service.take_progress() || has_read;
         let due = self.waiting.iter().filter(|(_, until)| has_progress || **until <= now);
         let due: Vec<usize> = due.map(|(index, _)| *index).collect();
         due.into_iter().for_each(|index| self.enqueue(index));

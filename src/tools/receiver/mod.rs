@@ -78,17 +78,16 @@ mod auth;
 mod clean_stop;
 mod compression;
 mod connection;
-mod consumers;
 mod control;
 mod dedupe;
 mod error;
 mod event_loop;
-mod fetch;
 mod forward;
 mod listener;
 mod options;
 mod partition;
 mod producer_ids;
+mod reading;
 mod receive_buffer;
 mod recovery;
 mod replies;
@@ -100,7 +99,6 @@ mod stats;
 mod status;
 mod storage_check;
 mod store;
-mod time_index;
 mod validate;
 mod warnings;
 
@@ -122,6 +120,7 @@ use crate::tools::receiver::compression::CompressionThread;
 use crate::tools::receiver::control::Control;
 use crate::tools::receiver::event_loop::EventLoop;
 use crate::tools::receiver::forward::Forwarder;
+use crate::tools::receiver::reading::ReadThread;
 use crate::tools::receiver::retention::RetentionThread;
 use crate::tools::receiver::service::Service;
 use crate::tools::receiver::sink::Sink;
@@ -132,6 +131,7 @@ use crate::tools::receiver::warnings::Warnings;
 pub use crate::outputs::transport::tls::Files as TlsFiles;
 pub use auth::GuardError;
 pub use error::{ReceiverError, StoreError};
+pub(crate) use options::ExtraOptions;
 pub use options::{Acknowledge, Forward, Options, Sync};
 pub use stats::{Forwarded, Refusal, Stats};
 #[cfg(feature = "cli")]
@@ -231,9 +231,21 @@ impl Receiver {
     /// # Errors
     /// See [`ReceiverError`]. Nothing is left running on failure.
     pub fn start(options: Options) -> Result<Self, ReceiverError> {
+        Self::start_with(options, &ExtraOptions::default())
+    }
+
+    pub(crate) fn start_with(
+        options: Options,
+        extra: &ExtraOptions,
+    ) -> Result<Self, ReceiverError> {
         options.check().map_err(ReceiverError::Options)?;
         let clock = Clock::start();
-        let auth = Authenticator::new(&options, clock.moment())?;
+        let auth = Authenticator::new(&options, extra, clock.moment())?;
+        if let Some(name) = auth.unknown_reader() {
+            let text = format!("--readers names {name:?}, who is not in the file of --sasl-users");
+            return Err(ReceiverError::Options(text));
+        }
+
         let address = options.listen;
         let listen = |error| ReceiverError::Listen { address, error };
         let listener = listener::listen(address).map_err(listen)?;
@@ -254,9 +266,20 @@ impl Receiver {
                 (Sink::Store(Box::new(store)), None)
             }
         };
-        let service = Service::new(sink, &options, Arc::clone(&counters));
+
+        let mut service = Service::new(sink, &options, Arc::clone(&counters));
+        if options.consumers || extra.has_readers() {
+            let thread = ReadThread::start(&options.dir, control.clone(), counters.clone())?;
+            service.set_read_thread(thread);
+        }
+        let mut compression = None;
+        if extra.compress {
+            compression =
+                Some(CompressionThread::start(&options, control.clone(), counters.clone())?);
+        }
         let retention =
             RetentionThread::start(&options, Arc::clone(&control), Arc::clone(&counters))?;
+
         let shared = (control, Arc::clone(&counters));
         let event_loop = EventLoop::new(poll, listener, (service, auth), options, clock, shared)?;
         let thread = std::thread::Builder::new()
@@ -269,7 +292,7 @@ impl Receiver {
             stopper,
             thread: Some(thread),
             _retention: retention,
-            _compression: None,
+            _compression: compression,
         })
     }
 
@@ -282,11 +305,7 @@ impl Receiver {
         if options.forward.is_some() {
             return Err(ReceiverError::Options("compression does not apply to a relay".into()));
         }
-        let mut receiver = Self::start(options.clone())?;
-        let counters = Arc::clone(&receiver.observer.counters);
-        let control = Arc::clone(&receiver.stopper.control);
-        receiver._compression = Some(CompressionThread::start(&options, control, counters)?);
-        Ok(receiver)
+        Self::start_with(options, &ExtraOptions { compress: true, ..ExtraOptions::default() })
     }
 
     /// Returns the bound address.

@@ -69,8 +69,8 @@ pub struct Options {
     pub connections_per_address_max: usize,
     /// TLS certificate and key, and optionally a client CA for mutual TLS. Default: no TLS.
     pub tls: Option<Files>,
-    /// File of `NAME:PASSWORD` lines, mode 0600: clients must authenticate by SASL PLAIN. Default
-    /// none.
+    /// File of `NAME:PASSWORD` lines, closed to all but its owner and group: clients must
+    /// authenticate by SASL PLAIN. Default none.
     pub sasl_users: Option<PathBuf>,
     /// Maximum read buffer per connection, allocated as data arrives. Default 4 MiB.
     pub connection_bytes_max: usize,
@@ -103,6 +103,23 @@ pub struct Options {
     /// Channel for warnings. Each kind is sent immediately, then at most once a minute with a
     /// count. Sending never blocks. Default none.
     pub reports: Option<SyncSender<String>>,
+}
+
+/// Further options. A new field in [`Options`] would break the programs that list them all.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct ExtraOptions {
+    /// Whether closed segments are compressed.
+    pub compress: bool,
+    /// The users of [`Options::sasl_users`] who may read.
+    pub readers: Vec<String>,
+    /// A file of further users, who may read.
+    pub sasl_readers: Option<PathBuf>,
+}
+
+impl ExtraOptions {
+    pub(crate) fn has_readers(&self) -> bool {
+        !self.readers.is_empty() || self.sasl_readers.is_some()
+    }
 }
 
 /// Relay settings: the server to forward to (the next hop), and when to acknowledge a batch.

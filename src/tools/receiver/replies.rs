@@ -5,11 +5,13 @@
 //! Produce response is encoded only on release, when the outcome of each of its batches is known.
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 
 use crate::outputs::kafka::broker;
 use crate::outputs::kafka::broker::{PartitionReply, ReplyTo};
 use crate::outputs::kafka::errors::ErrorCode;
 use crate::outputs::kafka::wire::{EncodeError, notice};
+use crate::tools::receiver::reading::Job;
 use crate::tools::receiver::store::{Appended, InDoubt};
 
 /// No further request is read from a connection while more than this many response bytes are ready
@@ -64,6 +66,8 @@ pub(crate) struct Replies {
     sent: usize,
     held: VecDeque<Held>,
     held_bytes: usize,
+    /// The request that the read thread is answering. No later one is handled meanwhile.
+    pub reading: Option<Arc<Job>>,
 }
 
 impl Replies {
@@ -153,6 +157,11 @@ impl Replies {
         self.ready.capacity() + self.held_bytes
     }
 
+    /// Whether no further request can be handled for now.
+    pub(crate) fn is_blocking(&self) -> bool {
+        self.is_backed_up() || self.reading.is_some()
+    }
+
     /// Bytes that may be sent now.
     pub(crate) fn sendable(&self) -> &[u8] {
         &self.ready[self.sent..]
@@ -182,7 +191,7 @@ impl Replies {
 
     /// Returns whether every response has been sent.
     pub(crate) fn is_empty(&self) -> bool {
-        self.ready.is_empty() && self.held.is_empty()
+        self.ready.is_empty() && self.held.is_empty() && self.reading.is_none()
     }
 }
 

@@ -7,28 +7,28 @@ use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
 use std::sync::Arc;
-use std::task::Poll;
 use std::time::Duration;
 
 use crate::outputs::kafka::broker;
-use crate::outputs::kafka::broker::{Append, Broker, BrokerError, Handled, PartitionReply};
+use crate::outputs::kafka::broker::{
+    Append, Broker, BrokerError, Handled, PartitionReply, Read, ReplyTo,
+};
 use crate::outputs::kafka::errors::ErrorCode;
 use crate::outputs::kafka::wire::EncodeError;
-use crate::outputs::kafka::wire::fetch::{PartitionFound, PartitionWanted};
 use crate::outputs::kafka::wire::produce::TopicData;
 use crate::primitives::end::{End, UNTOLD_MAX};
 use crate::primitives::ids::Moment;
 use crate::primitives::names;
 use crate::sys::fs::file;
-use crate::tools::receiver::consumers::Consumers;
 use crate::tools::receiver::error::StoreError;
 use crate::tools::receiver::forward::Forwarder;
 use crate::tools::receiver::options::{Options, Sync};
+use crate::tools::receiver::reading::{self, Job, ReadError, ReadThread};
 use crate::tools::receiver::replies::{ProduceReply, Replies, TopicReply};
 use crate::tools::receiver::sink::Sink;
 use crate::tools::receiver::stats::{Counters, Newest, Refusal};
 use crate::tools::receiver::storage_check::StorageCheck;
-use crate::tools::receiver::store::{AppendError, Appended, InDoubt};
+use crate::tools::receiver::store::{AppendError, Appended, InDoubt, Store};
 use crate::tools::receiver::validate::Validator;
 use crate::tools::receiver::{producer_ids, stats};
 
@@ -39,6 +39,8 @@ pub(crate) enum ServeError {
     Broker(#[from] BrokerError),
     #[error(transparent)]
     Encode(#[from] EncodeError),
+    #[error(transparent)]
+    Read(#[from] ReadError),
     /// With `acks=0` there is no response, so closing is the only way to signal the error.
     #[error("rejected a batch sent with acks=0")]
     RefusedWithoutAnswer,
@@ -50,15 +52,15 @@ pub(crate) enum Served {
     Continue,
     /// Authentication failed. Send the response, then close.
     AuthenticationFailed,
-    /// A fetch has no records yet, or a relay has not passed on some ends. Serve the same request
+    /// A read has no response yet, or a relay has not passed on some ends. Serve the same request
     /// again after progress, or at this time at the latest.
     Waits(Moment),
 }
 
-/// The rate-limiting key for the warning that a consumer tried to read while reading is disabled.
+/// The rate-limiting key for the warning that a consumer tried to read without the right to.
 const CONSUMERS: &str = "consumers";
-const NO_CONSUMERS: &str =
-    "a consumer was refused: start the receiver with --consumers to allow reading";
+const NO_CONSUMERS: &str = "a consumer was refused: start the receiver with --consumers to allow \
+    reading, or name its user in --readers or --sasl-readers";
 const NO_GROUPS: &str = "refused a consumer that tried to join a group: consumer groups are not \
     supported; use assign() with an explicit offset instead of subscribe()";
 
@@ -94,7 +96,8 @@ pub(crate) const PANICS_IN_STORE: &str = "panics-stored";
 pub(crate) struct Service {
     sink: Sink,
     validator: Validator,
-    consumers: Consumers,
+    /// `None` if nobody may read.
+    read_thread: Option<ReadThread>,
     storage_check: StorageCheck,
     /// Whether the client of the current request accepts a relay's notices.
     may_defer: bool,
@@ -114,11 +117,10 @@ impl Service {
             Sink::Store(_) => options.sync != Sync::None,
             Sink::Forward(forwarder) => forwarder.holds(),
         };
-        let consumers = Consumers::new(options.consumers);
         Self {
             sink,
             validator: Validator::new(options),
-            consumers,
+            read_thread: None,
             storage_check: StorageCheck::new(options),
             may_defer: false,
             counters,
@@ -127,6 +129,10 @@ impl Service {
             topics_max: options.topics_max,
             answer: Vec::new(),
         }
+    }
+
+    pub(crate) fn set_read_thread(&mut self, read_thread: ReadThread) {
+        self.read_thread = Some(read_thread);
     }
 
     /// Handles the Kafka request in `frame` and queues its response in `replies`. If an earlier
@@ -140,6 +146,10 @@ impl Service {
         waits_until: Option<Moment>,
         now: Moment,
     ) -> Result<Served, ServeError> {
+        if let Some(job) = replies.reading.take() {
+            return finish_read(job, replies, now);
+        }
+
         self.answer.clear();
         match broker.handle(frame, producer_ids::random, &mut self.answer)? {
             Handled::Answered => replies.push_encoded(&self.answer),
@@ -153,34 +163,24 @@ impl Service {
                 replies.push_encoded(&self.answer);
             }
             Handled::ListTopics(reply_to) => {
-                let topics = self.consumers.topics(&self.sink);
+                let topics = readable(&self.sink, broker).into_iter().flat_map(Store::topics);
                 broker.encode_topics(reply_to, topics, &mut self.answer)?;
                 replies.push_encoded(&self.answer);
             }
-            Handled::Fetch(reply_to, request) => {
-                self.report_consumer(now);
-                let found = match self.consumers.fetch(&self.sink, &request, waits_until, now) {
-                    Ok(found) => found,
-                    Err(until) => return Ok(Served::Waits(until)),
+            Handled::Read(reply_to, read) => {
+                let (Some(store), Some(thread)) = (readable(&self.sink, broker), &self.read_thread)
+                else {
+                    return self.refuse_read(reply_to, &read, replies, now);
                 };
-                let mut found = found.into_iter();
-                let next = |_topic: &str, wanted: &PartitionWanted| {
-                    let missing = ErrorCode::UnknownServerError;
-                    found.next().unwrap_or(PartitionFound::failed(wanted.index, missing))
-                };
-                broker::encode_fetch_response(reply_to, &request, next, &mut self.answer)?;
-                replies.push_encoded(&self.answer);
-            }
-            Handled::ListOffsets(reply_to, request) => {
-                self.report_consumer(now);
-                let Poll::Ready(found) = self.consumers.offsets(&self.sink, &request) else {
-                    return Ok(Served::Waits(now));
-                };
-                let mut found = found.into_iter();
-                let find =
-                    |_: &str, _, _| found.next().unwrap_or(Err(ErrorCode::UnknownServerError));
-                broker::encode_offsets_response(reply_to, &request, find, &mut self.answer)?;
-                replies.push_encoded(&self.answer);
+                let wait = reading::wait_of(&read, store);
+                let until = waits_until.unwrap_or(now.after(wait));
+                if !wait.is_zero() && now < until {
+                    return Ok(Served::Waits(until));
+                }
+
+                let job = Arc::new(Job::new(frame, reply_to, &read, store));
+                thread.answer(&job);
+                return finish_read(job, replies, now);
             }
             Handled::Ends(reply_to, request) => {
                 let error = match self.append_ends(&request.ends, waits_until, now) {
@@ -420,7 +420,9 @@ impl Service {
             && let Some(forgotten) = store.take_forgotten()
         {
             // The removed topic's offsets restart at 0 if it returns, so drop cached positions.
-            self.consumers = Consumers::new(self.consumers.is_allowed());
+            if let Some(thread) = &self.read_thread {
+                thread.forget_positions();
+            }
             self.counters.forget_topic(&forgotten);
         }
         let placed =
@@ -467,16 +469,46 @@ impl Service {
         }
     }
 
-    fn report_consumer(&self, now: Moment) {
-        if !self.consumers.is_allowed() {
-            self.counters.warnings.record(now, CONSUMERS, || NO_CONSUMERS.to_owned());
-        }
+    fn refuse_read(
+        &mut self,
+        reply_to: ReplyTo,
+        read: &Read<'_>,
+        replies: &mut Replies,
+        now: Moment,
+    ) -> Result<Served, ServeError> {
+        self.counters.warnings.record(now, CONSUMERS, || NO_CONSUMERS.to_owned());
+        reading::encode_refusal(reply_to, read, &mut self.answer)?;
+        replies.push_encoded(&self.answer);
+        Ok(Served::Continue)
     }
 
     fn report_storage(&self, now: Moment, trouble: &str) {
         self.counters
             .warnings
             .record(now, Refusal::Storage.name(), || format!("{trouble}; producers will retry"));
+    }
+}
+
+/// Returns the store, if there is one and the client of `broker` may read it.
+fn readable<'a>(sink: &'a Sink, broker: &Broker) -> Option<&'a Store> {
+    match sink {
+        Sink::Store(store) if broker.may_read() => Some(store),
+        Sink::Store(_) | Sink::Forward(_) => None,
+    }
+}
+
+/// Queues the response of `job`, or keeps waiting for it.
+fn finish_read(job: Arc<Job>, replies: &mut Replies, now: Moment) -> Result<Served, ServeError> {
+    match job.response.get() {
+        Some(Ok(response)) => {
+            replies.push_encoded(response);
+            Ok(Served::Continue)
+        }
+        Some(Err(error)) => Err(error.clone().into()),
+        None => {
+            replies.reading = Some(job);
+            Ok(Served::Waits(now.after(reading::WAIT_MAX)))
+        }
     }
 }
 
@@ -523,7 +555,6 @@ mod tests {
     use super::*;
     use crate::primitives::end::EndKind;
     use crate::primitives::ids::InstanceId;
-    use crate::tools::receiver::store::Store;
     use crate::tools::receiver::tests::{batch_of, produce_request};
 
     fn frame(acks: i16, topic: &str, batch: &[u8]) -> Vec<u8> {

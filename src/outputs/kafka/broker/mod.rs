@@ -5,6 +5,8 @@
 //! I/O, and takes random values as arguments. A response has at most [`ENTRIES_MAX`] entries, and
 //! is written completely or not at all.
 
+mod logins;
+
 use std::sync::Arc;
 
 use crate::outputs::kafka::errors::ErrorCode;
@@ -12,12 +14,14 @@ use crate::outputs::kafka::server;
 use crate::outputs::kafka::server::{Request, RequestError};
 use crate::outputs::kafka::wire::fetch::{PartitionFound, PartitionWanted};
 use crate::outputs::kafka::wire::{
-    ApiKey, EncodeError, RequestHeader, Writer, api_versions, ends, fetch, find_coordinator,
-    header, init_producer_id, join_group, list_offsets, metadata, notice, produce,
-    sasl_authenticate, sasl_handshake,
+    ApiKey, EncodeError, RequestHeader, Writer, api_versions, ends, evidence, fetch,
+    find_coordinator, header, init_producer_id, join_group, list_offsets, metadata, notice,
+    produce, sasl_authenticate, sasl_handshake,
 };
 use crate::outputs::sasl;
 use crate::outputs::sasl::Users;
+pub(crate) use logins::Logins;
+use logins::Rights;
 
 /// The limit on topics or partitions in a request. It bounds the size of the response, which can be
 /// 20 times as long as the request.
@@ -39,6 +43,8 @@ pub enum BrokerError {
     UnexpectedSasl,
     #[error("SASL authentication is required; set sasl.mechanism on the client")]
     Unauthenticated,
+    #[error("this user may only read; writers belong in the file of --sasl-users")]
+    ReadOnly,
     /// The response exceeds the protocol's size limits.
     #[error(transparent)]
     Encode(#[from] EncodeError),
@@ -59,12 +65,21 @@ pub enum Handled<'a> {
     Append(Append<'a>),
     /// A request for all topics. Respond with [`Broker::encode_topics`].
     ListTopics(ReplyTo),
-    /// A Fetch request. Respond with `encode_fetch_response`.
-    Fetch(ReplyTo, fetch::Request<'a>),
-    /// A ListOffsets request. Respond with `encode_offsets_response`.
-    ListOffsets(ReplyTo, list_offsets::Request<'a>),
+    /// A request that only a client with the right to read may get answered.
+    Read(ReplyTo, Read<'a>),
     /// An Ends request. Respond with `encode_ends_response`.
     Ends(ReplyTo, ends::Request<'a>),
+}
+
+/// A request for stored data.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Read<'a> {
+    /// Respond with `encode_fetch_response`.
+    Fetch(fetch::Request<'a>),
+    /// Respond with `encode_offsets_response`.
+    ListOffsets(list_offsets::Request<'a>),
+    /// Respond with `encode_evidence_response`.
+    Evidence(evidence::Request),
 }
 
 /// A decoded Kafka Produce request, which asks the server to append batches to topic partitions.
@@ -120,32 +135,30 @@ pub struct Broker {
     host: String,
     port: u16,
     check_topic: fn(&str) -> bool,
-    auth: AuthState,
+    logins: Arc<Logins>,
+    rights: Rights,
+    /// Whether the SASL handshake has selected PLAIN, and the password is yet to come.
+    is_mechanism_chosen: bool,
     accepts_notices: bool,
     takes_ends: bool,
-}
-
-/// The authentication state of a client. `Open` means that none is required.
-#[derive(Clone, Debug)]
-enum AuthState {
-    Open,
-    Required(Arc<Users>),
-    /// The SASL handshake has selected PLAIN.
-    MechanismChosen(Arc<Users>),
-    Authenticated(Arc<Users>),
+    serves_evidence: bool,
 }
 
 impl Broker {
     /// Creates a broker that advertises `host` and `port`, and validates topic names with
     /// `check_topic`.
     pub fn new(host: String, port: u16, check_topic: fn(&str) -> bool) -> Self {
+        let logins = Arc::<Logins>::default();
         Self {
             host,
             port,
             check_topic,
-            auth: AuthState::Open,
+            rights: logins.anonymous(),
+            logins,
+            is_mechanism_chosen: false,
             accepts_notices: false,
             takes_ends: false,
+            serves_evidence: false,
         }
     }
 
@@ -154,14 +167,27 @@ impl Broker {
         Self { takes_ends: true, ..self }
     }
 
+    /// Sets whether the Evidence request is advertised.
+    pub(crate) fn serving_evidence(self, serves_evidence: bool) -> Self {
+        Self { serves_evidence, ..self }
+    }
+
     /// Requires clients to authenticate as one of `users`, with SASL PLAIN.
     pub fn with_users(self, users: Arc<Users>) -> Self {
-        Self { auth: AuthState::Required(users), ..self }
+        self.with_logins(Arc::new(Logins { writers: Some(users), ..Logins::default() }))
+    }
+
+    pub(crate) fn with_logins(self, logins: Arc<Logins>) -> Self {
+        Self { rights: logins.anonymous(), logins, ..self }
+    }
+
+    pub(crate) fn may_read(&self) -> bool {
+        self.rights.may_read
     }
 
     /// Whether the client has authenticated, or does not need to.
     pub fn is_authenticated(&self) -> bool {
-        matches!(self.auth, AuthState::Open | AuthState::Authenticated(_))
+        self.rights.may_write || self.rights.may_read
     }
 
     /// Whether the client has asked for a relay's notices; see `wire::notice`.
@@ -231,14 +257,10 @@ impl Broker {
                 reply_to.encode(ApiKey::JoinGroup, out, join_group::encode_refusal)?;
                 return Ok(Handled::GroupRefused);
             }
-            Request::Fetch(request) => {
-                check_topics(request.topics.iter().map(|topic| topic.partitions.len()))?;
-                return Ok(Handled::Fetch(reply_to, request));
-            }
-            Request::ListOffsets(request) => {
-                check_topics(request.topics.iter().map(|topic| topic.partitions.len()))?;
-                return Ok(Handled::ListOffsets(reply_to, request));
-            }
+            Request::Fetch(request) => return read(reply_to, Read::Fetch(request)),
+            Request::ListOffsets(request) => return read(reply_to, Read::ListOffsets(request)),
+            Request::Evidence(request) => return read(reply_to, Read::Evidence(request)),
+            _ if !self.rights.may_write => return Err(BrokerError::ReadOnly),
             Request::Ends(request) => return Ok(Handled::Ends(reply_to, request)),
             Request::Produce(request) => return append(&header, request).map(Handled::Append),
         }
@@ -246,8 +268,9 @@ impl Broker {
     }
 
     fn api_versions(&self) -> api_versions::Response {
-        let mut response = server::api_versions_response(!matches!(self.auth, AuthState::Open));
+        let mut response = server::api_versions_response(self.logins.has_users());
         response.apis.extend(self.takes_ends.then_some(server::ENDS));
+        response.apis.extend(self.serves_evidence.then_some(server::EVIDENCE));
         response
     }
 
@@ -274,15 +297,13 @@ impl Broker {
         version: i16,
         request: &sasl_handshake::Request<'_>,
     ) -> Result<sasl_handshake::Response<'static>, BrokerError> {
-        let users = match &self.auth {
-            AuthState::Open => return Err(BrokerError::UnexpectedSasl),
-            AuthState::Required(users)
-            | AuthState::MechanismChosen(users)
-            | AuthState::Authenticated(users) => users.clone(),
-        };
+        if !self.logins.has_users() {
+            return Err(BrokerError::UnexpectedSasl);
+        }
         let is_known = request.mechanism == sasl::PLAIN && version > 0;
         if is_known {
-            self.auth = AuthState::MechanismChosen(users);
+            self.is_mechanism_chosen = true;
+            self.rights = Rights::default();
         }
         let error = if is_known { ErrorCode::None } else { UNSUPPORTED_SASL_MECHANISM };
         Ok(sasl_handshake::Response { error, mechanisms: vec![sasl::PLAIN] })
@@ -292,17 +313,11 @@ impl Broker {
         &mut self,
         request: &sasl_authenticate::Request<'_>,
     ) -> Result<bool, BrokerError> {
-        let AuthState::MechanismChosen(users) = &self.auth else {
+        if !std::mem::take(&mut self.is_mechanism_chosen) {
             return Err(BrokerError::UnexpectedSasl);
-        };
-        let users = users.clone();
-        let is_authenticated = users.check_plain(request.message);
-        self.auth = if is_authenticated {
-            AuthState::Authenticated(users)
-        } else {
-            AuthState::Required(users)
-        };
-        Ok(is_authenticated)
+        }
+        self.rights = self.logins.check_plain(request.message);
+        Ok(self.is_authenticated())
     }
 
     /// Appends a Metadata response that lists `topics` to `out`.
@@ -427,6 +442,18 @@ pub(crate) fn encode_ends_response(
     reply_to.encode(ApiKey::Ends, out, |_version, writer| ends::encode_response(error, writer))
 }
 
+/// Appends an Evidence response to `out`.
+///
+/// # Errors
+/// As [`encode_produce_response`].
+pub(crate) fn encode_evidence_response(
+    reply_to: ReplyTo,
+    response: &evidence::Response,
+    out: &mut Vec<u8>,
+) -> Result<(), EncodeError> {
+    reply_to.encode(ApiKey::Evidence, out, |_version, writer| response.encode(writer))
+}
+
 fn partition_outcome<'a>(
     reply: &PartitionReply,
     error_message: Option<&'a str>,
@@ -442,6 +469,17 @@ fn partition_outcome<'a>(
             ..produce::PartitionOutcome::failed(reply.index, error)
         },
     }
+}
+
+fn read(reply_to: ReplyTo, read: Read<'_>) -> Result<Handled<'_>, BrokerError> {
+    match &read {
+        Read::Fetch(it) => check_topics(it.topics.iter().map(|topic| topic.partitions.len()))?,
+        Read::ListOffsets(it) => {
+            check_topics(it.topics.iter().map(|topic| topic.partitions.len()))?
+        }
+        Read::Evidence(_) => {}
+    }
+    Ok(Handled::Read(reply_to, read))
 }
 
 fn append<'a>(

@@ -75,7 +75,8 @@ pub(super) fn client_throttles(api: ApiKey, version: i16) -> bool {
         | ApiKey::JoinGroup
         | ApiKey::SaslHandshake
         | ApiKey::SaslAuthenticate
-        | ApiKey::Ends => false,
+        | ApiKey::Ends
+        | ApiKey::Evidence => false,
     }
 }
 

@@ -33,11 +33,13 @@ pub enum ApiKey {
     SaslAuthenticate = 36,
     /// logdrive's own: the ends of instances. The number is "ld", far from those of other vendors.
     Ends = 0x6c64,
+    /// logdrive's own: what a verifier needs of a receiver besides its records.
+    Evidence = 0x6c65,
 }
 
 impl ApiKey {
     /// Every key, in the order of its number.
-    pub const ALL: [ApiKey; 11] = [
+    pub const ALL: [ApiKey; 12] = [
         ApiKey::Produce,
         ApiKey::Fetch,
         ApiKey::ListOffsets,
@@ -49,6 +51,7 @@ impl ApiKey {
         ApiKey::InitProducerId,
         ApiKey::SaslAuthenticate,
         ApiKey::Ends,
+        ApiKey::Evidence,
     ];
 
     /// Returns the API's numeric key in Kafka's protocol.
@@ -69,7 +72,7 @@ impl ApiKey {
             ApiKey::ListOffsets | ApiKey::JoinGroup => version >= 6,
             ApiKey::FindCoordinator | ApiKey::ApiVersions => version >= 3,
             ApiKey::InitProducerId | ApiKey::SaslAuthenticate => version >= 2,
-            ApiKey::SaslHandshake | ApiKey::Ends => false,
+            ApiKey::SaslHandshake | ApiKey::Ends | ApiKey::Evidence => false,
         }
     }
 }

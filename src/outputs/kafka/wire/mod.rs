@@ -10,6 +10,7 @@
 
 pub mod api_versions;
 pub mod ends;
+pub mod evidence;
 pub mod fetch;
 pub mod find_coordinator;
 pub mod frame;

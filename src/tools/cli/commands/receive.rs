@@ -13,7 +13,8 @@ use crate::batch::Validation;
 use crate::config;
 use crate::config::{Config, ConfigError, URL};
 use crate::tools::receiver::{
-    Acknowledge, Forward, Forwarded, Observer, Options, Receiver, Stats, Stopper, Sync, TlsFiles,
+    Acknowledge, ExtraOptions, Forward, Forwarded, Observer, Options, Receiver, Stats, Stopper,
+    Sync, TlsFiles,
 };
 use clap::ValueEnum;
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
@@ -106,10 +107,17 @@ pub(crate) struct Arguments {
     /// Require client certificates (mTLS) signed by a CA in this PEM file.
     #[arg(long, value_name = "FILE", requires = "tls_certificate")]
     tls_client_ca: Option<PathBuf>,
-    /// Require SASL PLAIN authentication against this file of NAME:PASSWORD lines (mode 0600).
-    /// Without TLS, passwords are sent unencrypted.
+    /// Require SASL PLAIN authentication against this file of NAME:PASSWORD lines (mode 0600 or
+    /// 0640). Without TLS, passwords are sent unencrypted.
     #[arg(long, value_name = "FILE")]
     sasl_users: Option<PathBuf>,
+    /// Let these users of --sasl-users read, with `cat`, `verify` or a Kafka consumer.
+    #[arg(long, value_name = "USER,...", value_delimiter = ',', action = clap::ArgAction::Set,
+          requires = "sasl_users", conflicts_with = "forward")]
+    readers: Vec<String>,
+    /// Let the users in this file of NAME:PASSWORD lines read. It does not change who may write.
+    #[arg(long, value_name = "FILE", conflicts_with = "forward")]
+    sasl_readers: Option<PathBuf>,
     /// Let Kafka consumers read, without consumer groups. Every client that can write can then
     /// read.
     #[arg(long, conflicts_with = "forward")]
@@ -182,8 +190,9 @@ pub(crate) fn run(arguments: Arguments) -> Result<Outcome, Box<dyn Error>> {
     // Register the handlers first, so that a signal during startup also stops the receiver cleanly.
     let signals = Signals::new([SIGTERM, SIGINT, SIGHUP])?;
     let retention = RetentionLog::start(&options);
-    let start = if arguments.compress { Receiver::start_compressing } else { Receiver::start };
-    let receiver = start(options)?;
+    let Arguments { compress, readers, sasl_readers, .. } = arguments;
+    let receiver =
+        Receiver::start_with(options, &ExtraOptions { compress, readers, sasl_readers })?;
     handle_signals(signals, receiver.stopper())?;
     if let Some(address) = arguments.metrics {
         let (observer, dir) = (receiver.observer(), arguments.dir);

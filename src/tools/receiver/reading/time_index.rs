@@ -1,7 +1,7 @@
 //! Finds the first offset at or after a timestamp, for consumers that seek by time.
 //!
 //! A sparse index per segment is built in memory by the searches themselves. One call reads a
-//! bounded amount, so a long search never stalls the producers that share the event loop.
+//! bounded amount, so a long search never stalls other readers.
 
 use std::collections::HashMap;
 use std::io;
@@ -17,7 +17,7 @@ use crate::tools::inspect::survey;
 /// of memory.
 const ENTRY_BYTES: u64 = 1 << 20;
 /// The maximum number of index entries that one call of `offset_at` adds. This bounds how much it
-/// reads, and so how long it blocks the event loop.
+/// reads, and so how long it delays other readers.
 const STEP_ENTRIES: usize = 8;
 /// How far a record's timestamp may be ahead of its segment's modification time. A search skips
 /// segments that were last modified more than this long before the requested time.

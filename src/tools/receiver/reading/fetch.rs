@@ -1,18 +1,24 @@
 //! Reads whole batches from a partition's segments for consumers.
 //!
 //! File positions of offsets are cached, so a sequential consumer needs no search. A search reads a
-//! bounded amount per call, so that it does not stall the event loop.
+//! bounded amount per call, so that it does not stall other readers.
+//!
+//! Damage is skipped and noted. Consumers tolerate the gap in offsets.
 
 use std::collections::{BTreeMap, HashMap};
 use std::io;
 use std::path::{Path, PathBuf};
 
+use crate::batch::plain::PlainBatch;
+use crate::outputs::kafka::wire::evidence::DamageKind;
 use crate::storage::segments::{Found, SegmentReader, layout};
+use crate::tools::receiver::reading::damage::KnownDamage;
 
 /// The maximum number of bytes that one call scans in search of an offset.
 const SEARCH_BYTES_MAX: u64 = 8 << 20;
 /// The maximum number of cached file positions. When the cache is full, it is cleared.
 const POSITIONS_MAX: usize = 10_000;
+const NO_TIME: i64 = -1;
 
 /// The result of reading a partition from an offset.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -33,6 +39,7 @@ pub(crate) struct PositionIndex {
     /// byte position.
     known: HashMap<PathBuf, BTreeMap<u64, (u64, u64)>>,
     count: usize,
+    pub(super) damage: KnownDamage,
 }
 
 impl PositionIndex {
@@ -60,43 +67,70 @@ impl PositionIndex {
             let known = self.known.get(dir).and_then(|known| known.range(..=offset).next_back());
             let known = known.filter(|(_, (base, _))| *base == segment.base_offset);
             let mut position = known.map_or(0, |(_, (_, position))| *position);
+            let mut next = known.map_or(segment.base_offset, |(offset, _)| *offset);
+            let search_end = position + SEARCH_BYTES_MAX;
             reader.seek(position)?;
-            let (mut searched, mut next) = (0, segment.base_offset);
-            while let Some(found) = reader.next_found()? {
-                let bytes = found.bytes();
-                position += bytes;
-                // Skip damage. Consumers tolerate the gap in offsets.
-                let Found::Batch(batch) = found else { continue };
-                let begin = batch.header.base_offset.cast_unsigned();
-                next = begin + u64::from(batch.header.record_count.cast_unsigned());
-                if next <= offset {
-                    searched += bytes;
-                    if searched < SEARCH_BYTES_MAX {
+
+            // What follows `end` may be incomplete, because the event loop is writing it.
+            while next < end
+                && !fetched.is_searching
+                && let Some(found) = reader.next_found()?
+            {
+                let batch = match found {
+                    Found::Batch(batch) => batch,
+                    Found::Torn { position, bytes } if Some(segment) == segments.last() => {
+                        self.damage.add(
+                            &segment.path,
+                            DamageKind::Torn,
+                            position..position + bytes,
+                        )?;
                         continue;
                     }
-                    fetched.is_searching = true;
-                } else if begin < end
-                    && (fetched.records.is_empty()
-                        || fetched.records.len() + batch.bytes.len() <= bytes_max)
-                {
+                    Found::Damaged { position, bytes } | Found::Torn { position, bytes } => {
+                        self.damage.add(
+                            &segment.path,
+                            DamageKind::Invalid,
+                            position..position + bytes,
+                        )?;
+                        continue;
+                    }
+                };
+                self.damage.add_valid(&segment.path, &batch);
+
+                let begin = batch.header.base_offset.cast_unsigned();
+                let after = begin.saturating_add(batch.header.record_count.cast_unsigned().into());
+                let fits = fetched.records.len() + batch.bytes.len() <= bytes_max;
+                if after <= offset {
+                    fetched.is_searching = batch.end() >= search_end;
+                } else if begin < end && (fits || fetched.records.is_empty()) {
                     fetched.records.extend_from_slice(batch.bytes);
-                    continue;
                 } else {
-                    (position, next) = (position - bytes, begin);
+                    break;
                 }
-                break;
+                position = batch.end();
+                next = after;
             }
+
             self.remember(dir, next, (segment.base_offset, position));
             if fetched.is_searching || !fetched.records.is_empty() {
-                break;
+                return Ok(fetched);
             }
         }
+
+        // Nothing readable is left. A batch without records takes the consumer to the end.
+        let offset_count = i32::try_from(end - offset).unwrap_or(i32::MAX);
+        fetched.records = PlainBatch::default().finish(offset.cast_signed(), offset_count, NO_TIME);
         Ok(fetched)
+    }
+
+    pub(super) fn forget_positions(&mut self) {
+        self.known.clear();
+        self.count = 0;
     }
 
     fn remember(&mut self, dir: &Path, offset: u64, position: (u64, u64)) {
         if self.count >= POSITIONS_MAX {
-            *self = Self::default();
+            self.forget_positions();
         }
         let known = self.known.entry(dir.to_owned()).or_default();
         self.count += usize::from(known.insert(offset, position).is_none());

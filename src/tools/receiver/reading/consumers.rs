@@ -1,28 +1,21 @@
 //! Serves Fetch and ListOffsets requests.
 //!
-//! Consumer groups are not supported, so each consumer tracks its own offset. If consumers are
-//! enabled, every client that may write may also read.
+//! Consumer groups are not supported, so each consumer tracks its own offset.
 //!
 //! Subscribing fails with `GROUP_AUTHORIZATION_FAILED`. Consumers can seek by time. With `--sync`,
 //! they see only synced records.
 
-use std::path::Path;
 use std::task::Poll;
-use std::time::Duration;
 
 use crate::outputs::kafka::errors::ErrorCode;
 use crate::outputs::kafka::wire::fetch::{PartitionFound, PartitionWanted, Request};
 use crate::outputs::kafka::wire::list_offsets;
 use crate::outputs::kafka::wire::list_offsets::EARLIEST;
-use crate::primitives::ids::Moment;
-use crate::tools::receiver::fetch;
-use crate::tools::receiver::fetch::PositionIndex;
-use crate::tools::receiver::sink::Sink;
-use crate::tools::receiver::store::Store;
-use crate::tools::receiver::time_index::TimeIndex;
+use crate::tools::receiver::reading::damage::KnownDamage;
+use crate::tools::receiver::reading::fetch::{self, PositionIndex};
+use crate::tools::receiver::reading::job::Job;
+use crate::tools::receiver::reading::time_index::TimeIndex;
 
-/// The maximum time that a fetch waits for new records.
-const WAIT_MAX: Duration = Duration::from_secs(1);
 /// The maximum number of searches by timestamp in one ListOffsets request. Any further ones are
 /// answered with the partition's earliest offset.
 const TIMES_MAX: usize = 32;
@@ -32,36 +25,25 @@ const OFFSET_OUT_OF_RANGE: ErrorCode = ErrorCode::Other(1);
 
 /// Answers the Fetch and ListOffsets requests of Kafka consumers, and caches the file positions of
 /// offsets and timestamps for them.
-pub(crate) struct Consumers {
-    is_allowed: bool,
+#[derive(Default)]
+pub(super) struct Consumers {
     positions: PositionIndex,
     times: TimeIndex,
 }
 
 impl Consumers {
-    pub(crate) fn new(is_allowed: bool) -> Self {
-        Self { is_allowed, positions: PositionIndex::default(), times: TimeIndex::default() }
+    pub(super) fn forget_positions(&mut self) {
+        self.positions.forget_positions();
+        self.times = TimeIndex::default();
     }
 
-    /// Returns whether consumers are enabled.
-    pub(crate) fn is_allowed(&self) -> bool {
-        self.is_allowed
+    pub(super) fn damage(&mut self) -> &mut KnownDamage {
+        &mut self.positions.damage
     }
 
-    /// Answers a Fetch request with the records of each requested partition.
-    ///
-    /// If there are no records yet and the request may still wait, returns `Err` with the time at
-    /// which to call again. Pass that time as `waits_until` then, and `None` on the first call.
-    pub(crate) fn fetch(
-        &mut self,
-        sink: &Sink,
-        request: &Request<'_>,
-        waits_until: Option<Moment>,
-        now: Moment,
-    ) -> Result<Vec<PartitionFound>, Moment> {
-        let wait = u64::try_from(request.wait_ms_max).unwrap_or(0);
-        let wait = Duration::from_millis(wait).min(WAIT_MAX);
-        let until = waits_until.unwrap_or(now.after(wait));
+    /// Answers a Fetch request with the records of each requested partition. Returns `Pending` if
+    /// the search for an offset is unfinished; call again to continue it.
+    pub(super) fn fetch(&mut self, job: &Job, request: &Request<'_>) -> Poll<Vec<PartitionFound>> {
         let bytes_max = usize::try_from(request.bytes_max).unwrap_or(0).min(ANSWER_BYTES_MAX);
         let (mut found, mut bytes, mut is_searching) = (Vec::new(), 0, false);
         for topic in &request.topics {
@@ -69,30 +51,25 @@ impl Consumers {
                 let room = bytes_max.saturating_sub(bytes);
                 // Run one search at a time, however often the request names a partition.
                 let room = (!is_searching && (bytes == 0 || room > 0)).then_some(room);
-                let answer = self.find(sink, topic.name, wanted, room, &mut is_searching);
+                let answer = self.find(job, topic.name, wanted, room, &mut is_searching);
                 let answer = answer.unwrap_or_else(|e| PartitionFound::failed(wanted.index, e));
                 bytes += answer.records.len();
                 found.push(answer);
             }
         }
         let has_failed = found.iter().any(|answer| answer.error != ErrorCode::None);
-        match (bytes > 0 || has_failed, is_searching) {
-            (true, _) => Ok(found),
-            (false, true) => Err(now),
-            (false, false) if now < until => Err(until),
-            (false, false) => Ok(found),
-        }
+        if is_searching && bytes == 0 && !has_failed { Poll::Pending } else { Poll::Ready(found) }
     }
 
     fn find(
         &mut self,
-        sink: &Sink,
+        job: &Job,
         topic: &str,
         wanted: &PartitionWanted,
         room: Option<usize>,
         is_searching: &mut bool,
     ) -> Result<PartitionFound, ErrorCode> {
-        let Some((dir, end)) = self.files(sink, topic, wanted.index)? else {
+        let Some((dir, end)) = job.files(topic, wanted.index)? else {
             return match wanted.offset {
                 0 => Ok(PartitionFound { start: 0, end: 0, ..nothing(wanted.index) }),
                 _other => Err(OFFSET_OUT_OF_RANGE),
@@ -113,16 +90,11 @@ impl Consumers {
         Ok(found)
     }
 
-    /// Returns all topics, or none if consumers are disabled.
-    pub(crate) fn topics<'a>(&self, sink: &'a Sink) -> impl Iterator<Item = &'a str> {
-        self.store(sink).into_iter().flat_map(Store::topics)
-    }
-
     /// Answers a ListOffsets request with one offset or error for each partition, in request order.
     /// Returns `Pending` if a search by timestamp is unfinished; call again to continue it.
-    pub(crate) fn offsets(
+    pub(super) fn offsets(
         &mut self,
-        sink: &Sink,
+        job: &Job,
         request: &list_offsets::Request<'_>,
     ) -> Poll<Vec<Result<i64, ErrorCode>>> {
         let (mut found, mut searches) = (Vec::new(), 0);
@@ -130,7 +102,7 @@ impl Consumers {
             for &(partition, time) in &topic.partitions {
                 searches += usize::from(time >= 0);
                 let time = if time >= 0 && searches > TIMES_MAX { EARLIEST } else { time };
-                found.push(match self.offset(sink, (topic.name, partition), time) {
+                found.push(match self.offset(job, (topic.name, partition), time) {
                     Ok(Poll::Pending) => return Poll::Pending,
                     Ok(Poll::Ready(offset)) => Ok(offset.cast_signed()),
                     Err(error) => Err(error),
@@ -144,11 +116,11 @@ impl Consumers {
     /// milliseconds or one of Kafka's special values [`EARLIEST`] and `LATEST`.
     fn offset(
         &mut self,
-        sink: &Sink,
+        job: &Job,
         (topic, partition): (&str, i32),
         time: i64,
     ) -> Result<Poll<u64>, ErrorCode> {
-        let Some((dir, end)) = self.files(sink, topic, partition)? else {
+        let Some((dir, end)) = job.files(topic, partition)? else {
             return Ok(Poll::Ready(0));
         };
         let offset = match time {
@@ -157,29 +129,6 @@ impl Consumers {
             _latest => Ok(Poll::Ready(end)),
         };
         offset.map_err(|_| ErrorCode::KafkaStorageError)
-    }
-
-    /// Returns a partition's directory and the offset up to which consumers may read, or `None` for
-    /// an unknown topic. Fails if consumers are disabled or `partition` is not 0.
-    fn files<'a>(
-        &self,
-        sink: &'a Sink,
-        topic: &str,
-        partition: i32,
-    ) -> Result<Option<(&'a Path, u64)>, ErrorCode> {
-        let store = self.store(sink).ok_or(ErrorCode::TopicAuthorizationFailed)?;
-        match partition {
-            0 => Ok(store.files_of(topic)),
-            _other => Err(ErrorCode::UnknownTopicOrPartition),
-        }
-    }
-
-    /// Returns the store, unless consumers are disabled or the receiver is a relay.
-    fn store<'a>(&self, sink: &'a Sink) -> Option<&'a Store> {
-        match sink {
-            Sink::Store(store) if self.is_allowed => Some(&**store),
-            Sink::Store(_) | Sink::Forward(_) => None,
-        }
     }
 }
 
