@@ -111,6 +111,7 @@ const UNSAFE_IN: &[&str] = &[
     "benches/statements/sites.rs",
     "bindings/c/",
     "bindings/java/native/",
+    "tests/cli/termination.rs",
     "tests/end_to_end/exit.rs",
     "tests/end_to_end/signals.rs",
     "tests/fork.rs",

@@ -29,5 +29,6 @@ mod retention;
 mod search;
 mod server_errors;
 mod spool_drain;
+mod termination;
 mod text;
 mod topic_limit;

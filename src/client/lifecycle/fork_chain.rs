@@ -55,6 +55,9 @@ const CHILDREN_INTERVAL: Duration = Duration::from_secs(1);
 /// The least time that a close gets after the local outputs have used up `close.deadline`.
 const STOP_TIME_MIN: Duration = Duration::from_secs(1);
 
+/// How long log calls wait for the death of the process. A signal mask can postpone it.
+const DEATH_TIMEOUT: Duration = Duration::from_secs(10);
+
 /// A flag in the owner of a node that was replaced when the client took a new instance ID.
 const RETIRED: u64 = 1 << 62;
 /// A flag in the owner of a node that the exit handler has ended. Such a node takes no records, but
@@ -149,6 +152,8 @@ pub(crate) struct ForkChain {
     topics: Topics,
     /// When [`ForkChain::poll_children`] is next due, in nanoseconds of `clock`.
     children_due_at: AtomicU64,
+    /// The fork generation of the process that a signal is about to kill, or 0.
+    dying: AtomicU64,
     /// The client that this chain belongs to, once [`ForkChain::belonging_to`] has set it.
     client: Option<Weak<dyn Owner>>,
 }
@@ -194,6 +199,7 @@ impl ForkChain {
             held_log_files: Mutex::new(HeldLogFiles::default()),
             open_locks: Mutex::default(),
             children_due_at: AtomicU64::new(0),
+            dying: AtomicU64::new(0),
             client: None,
         }
     }
@@ -595,6 +601,19 @@ impl ForkChain {
         }
     }
 
+    /// Closes the rings of this process's pipeline, which the caller must then stop. Later log
+    /// calls wait instead of starting another, whose records would die with the process unnoticed.
+    pub(super) fn close_rings_before_death(&self) -> Option<&ProcessState> {
+        let node = self.find_running().ok()?;
+        // Relaxed: `set_owner` publishes it.
+        self.dying.store(fork::generation(), Ordering::Relaxed);
+        node.set_owner(fork::generation() | ENDED);
+
+        node.process.registry().close();
+        node.process.mark_normal_end();
+        Some(&node.process)
+    }
+
     /// Replaces this process's pipeline with one that has a new instance ID.
     pub(crate) fn renew(&self) -> Result<(), Code> {
         if self.is_closed() {
@@ -668,6 +687,12 @@ impl ForkChain {
     #[cold]
     fn start_for_record<'a>(&self, end: &'a Link) -> Result<&'a ProcessState, Code> {
         let _held = cancel::hold_off();
+        // Relaxed, both: see `close_rings_before_death`.
+        if self.dying.load(Ordering::Relaxed) == fork::generation() {
+            std::thread::sleep(DEATH_TIMEOUT);
+            self.dying.store(0, Ordering::Relaxed);
+        }
+
         // Relaxed: a hint.
         let is_due = self.clock.moment().0 >= end.retry_at.load(Ordering::Relaxed);
         let started = if is_due { self.start_at(end).ok() } else { None };

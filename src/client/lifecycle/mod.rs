@@ -19,6 +19,7 @@
 //!   `exit_helper`. `exit_flag` says whether that has begun.
 //! * `signals` flushes them at a fatal signal, and `daemon` before the first forks, which
 //!   `fork_count` counts.
+//! * `termination` ends their runs before SIGTERM or SIGINT kills the process.
 //! * `failure` ships the flight recorders at a panic or an exit with an error.
 //! * `control_watch` reads the control file while a client with a framework has no threads.
 //! * `closers` are the threads that close clients in the background.
@@ -40,6 +41,7 @@ mod fork_count;
 pub(crate) mod owner;
 pub(crate) mod process;
 pub(crate) mod signals;
+mod termination;
 mod topics;
 
 use std::sync::atomic::{AtomicU32, Ordering};

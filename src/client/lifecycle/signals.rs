@@ -12,8 +12,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use crate::client::lifecycle::clients::{self, OpenClient};
-use crate::client::lifecycle::exit_flag;
 use crate::client::lifecycle::process::ProcessState;
+use crate::client::lifecycle::{exit_flag, termination};
 use crate::config::Settings;
 use crate::primitives::ids::Moment;
 use crate::primitives::{clock, own_thread};
@@ -31,7 +31,13 @@ static SLOW_UNTIL: AtomicU64 = AtomicU64::new(0);
 pub(super) fn install_handlers(settings: &Settings) {
     let client = &settings.client;
     if client.flush_on_signal || settings.ring.recorder.is_some() {
-        let hooks = Hooks { before: begin_handler, after: end_handler, crashed: note_crash };
+        termination::prepare();
+        let hooks = Hooks {
+            before: begin_handler,
+            after: end_handler,
+            crashed: note_crash,
+            terminated: termination::end_runs,
+        };
         let faults = !client.is_sigsegv_routine;
         let selection = Selection { faults, stop_requests: client.flush_on_signal };
         signal_handlers::install_hooks(hooks, selection);

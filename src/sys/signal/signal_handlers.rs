@@ -53,6 +53,8 @@ pub(crate) struct Hooks {
     pub(crate) after: fn(),
     /// Runs when a crash signal with this number is certain to end the process.
     pub(crate) crashed: fn(u8),
+    /// Runs when SIGTERM or SIGINT is certain to end the process.
+    pub(crate) terminated: fn(),
 }
 
 /// What became of the application's handler that ours has called on this thread.
@@ -232,7 +234,7 @@ impl Slot {
         if !is_fault && std::process::id() == 1 {
             return;
         }
-        self.note_crash();
+        self.note_death();
         // SAFETY: all zeros is the default action.
         set_action(self.signal, &unsafe { MaybeUninit::zeroed().assume_init() });
         // Returning repeats a faulting access, but any other signal must be raised again.
@@ -263,7 +265,7 @@ impl Slot {
             && signals::action_of(self.signal).is_some_and(is_default)
             && (delivery.is_fault() || signals::is_pending(self.signal))
         {
-            self.note_crash();
+            self.note_death();
         }
         if is_outermost {
             HANDLER.with(Mark::clear);
@@ -271,9 +273,11 @@ impl Slot {
         }
     }
 
-    fn note_crash(&self) {
+    fn note_death(&self) {
         if crash_name(self.signal as u64).is_some() {
             self.run_hook(|hooks| (hooks.crashed)(self.signal as u8));
+        } else if std::process::id() != 1 {
+            self.run_hook(|hooks| (hooks.terminated)());
         }
     }
 

@@ -1,0 +1,120 @@
+//! The verdict for a container with `flush_on_signal` that a signal ends while its threads log.
+
+#![allow(unsafe_code, reason = "the standard library has no signal handlers")]
+
+use std::collections::HashSet;
+use std::fs::{self, File};
+use std::io::Write;
+use std::net::SocketAddr;
+use std::os::unix::process::ExitStatusExt;
+use std::process::{Command, Stdio};
+use std::time::Duration;
+
+use logdrive::{Client, Severity};
+
+use crate::support::test_env::{TestEnv, cat_lines, run};
+use crate::support::{ReceiverProcess, process, reserved_address, wait};
+
+const HANDLER: &str = "TERMINATION_HANDLER";
+const LEDGER: &str = "ledger";
+
+/// Not a test: a service that notes each accepted record in a file.
+#[test]
+fn child_process() {
+    let Ok(name) = std::env::var(HANDLER) else { return };
+    if name != "none" {
+        let handler: extern "C" fn(libc::c_int) = if name == "raise" { raise } else { leave };
+        // SAFETY: both handlers are async-signal-safe.
+        unsafe { libc::signal(libc::SIGTERM, handler as usize) };
+    }
+
+    let client = &Client::from_env().unwrap();
+    let mut ledger = &File::options().append(true).create(true).open(LEDGER).unwrap();
+    std::thread::scope(|scope| {
+        for thread in 0..3 {
+            scope.spawn(move || {
+                for number in 0..100_000 {
+                    let line = format!("{thread} {number}");
+                    client.log(Severity::Info, &line).unwrap();
+                    ledger.write_all(format!("{line}\n").as_bytes()).unwrap();
+                    std::thread::sleep(Duration::from_micros(300));
+                }
+            });
+        }
+    });
+}
+
+extern "C" fn raise(signal: libc::c_int) {
+    // SAFETY: restores the default action, and sends the signal to this thread.
+    unsafe {
+        libc::signal(signal, libc::SIG_DFL);
+        libc::raise(signal);
+    }
+}
+
+extern "C" fn leave(_: libc::c_int) {
+    signal_hook::low_level::exit(0);
+}
+
+fn url(env: &TestEnv, address: SocketAddr) -> String {
+    let spool = env.spool_dir();
+    env.url(&[address], &format!("name=shop&flush_on_signal=true&spool.dir={}", spool.display()))
+}
+
+/// Terminates the service and removes its rings. Returns the signal that has killed it.
+fn replace_container(env: &TestEnv, address: SocketAddr, handler: &str) -> Option<i32> {
+    let mut command = Command::new(std::env::current_exe().unwrap());
+    command.args(["--exact", "termination::child_process"]).current_dir(env.disk());
+    command.env(HANDLER, handler).env("LOGDRIVE_URL", url(env, address)).stdout(Stdio::null());
+    let mut child = command.spawn().unwrap();
+    wait::until("it logs", || fs::metadata(env.file(LEDGER)).is_ok_and(|it| it.len() > 1_000));
+
+    process::signal(child.id(), "TERM");
+    let status = child.wait().unwrap();
+    fs::remove_dir_all(env.ring_dir()).unwrap();
+    status.signal()
+}
+
+fn assert_complete(env: &TestEnv) {
+    let dirs = [env.receiver_dir(0)];
+    let (code, text) = run("verify", &dirs, &["--strict"]);
+    assert_eq!(code, Some(0), "{}", String::from_utf8_lossy(&text));
+
+    let stored: HashSet<_> = cat_lines(&dirs).into_iter().collect();
+    let ledger = fs::read_to_string(env.file(LEDGER)).unwrap();
+    // The signal may have cut the last write short.
+    for line in ledger.rsplit_once('\n').unwrap().0.lines() {
+        assert!(stored.contains(line.as_bytes()), "{line} is lost");
+    }
+}
+
+#[test]
+fn a_run_that_the_signal_kills_tells_its_end() {
+    for handler in ["none", "raise"] {
+        let env = TestEnv::new();
+        let receiver = ReceiverProcess::start(&env.receiver_dir(0), &[]);
+        assert_eq!(replace_container(&env, receiver.address, handler), Some(libc::SIGTERM));
+        assert_complete(&env);
+    }
+}
+
+#[test]
+fn after_an_outage_its_successor_does() {
+    let env = TestEnv::new();
+    let address = reserved_address();
+    assert_eq!(replace_container(&env, address, "none"), Some(libc::SIGTERM));
+
+    let _receiver = ReceiverProcess::start_at(address, &env.receiver_dir(0), &[]);
+    env.drain(&url(&env, address));
+    assert_complete(&env);
+}
+
+#[test]
+fn a_flush_after_which_threads_could_log_is_no_end() {
+    let env = TestEnv::new();
+    let receiver = ReceiverProcess::start(&env.receiver_dir(0), &[]);
+    assert_eq!(replace_container(&env, receiver.address, "leave"), None);
+
+    env.drain(&url(&env, receiver.address));
+    assert_eq!(run("verify", &[env.receiver_dir(0)], &["--strict"]).0, Some(1));
+}
