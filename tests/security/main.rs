@@ -11,6 +11,7 @@ mod support;
 mod authentication;
 mod bad_peers;
 mod bad_server;
+mod readers;
 mod rotation;
 mod secrets;
 
