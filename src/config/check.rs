@@ -210,6 +210,14 @@ fn check_times(settings: &Settings) -> Result<(), ConfigError> {
 }
 
 fn check_session(settings: &Settings) -> Result<(), ConfigError> {
+    if settings.session.watermarks_topic.as_ref() == Some(&settings.topic) {
+        let advice = "watermarks need a topic of their own";
+        return contradiction(
+            ("watermarks.topic", &settings.topic),
+            ("topic", &settings.topic),
+            advice,
+        );
+    }
     match settings.session.acks {
         Acks::All => Ok(()),
         acks @ (Acks::Leader | Acks::None) if settings.session.idempotence => contradiction(

@@ -311,6 +311,17 @@ pub trait ClusterSession {
     /// Sends the text of some ends. The response arrives as [`Event::EndsAnswered`] with `token`.
     fn tell_ends(&mut self, now: Moment, token: u64, ends: &[String]) -> bool;
 
+    /// Sends a whole `batch` of ends to a broker. The response arrives as [`Event::EndsProduced`]
+    /// with `token`. Returns false if the request cannot be sent.
+    fn produce_ends(
+        &mut self,
+        now: Moment,
+        token: u64,
+        topic: &str,
+        partition: i32,
+        batch: &[u8],
+    ) -> bool;
+
     /// Returns an error message if the server does not support producer IDs. Returns `None` if it
     /// does, or if the handshake is not complete.
     fn lacks_producers(&self) -> Option<String>;
@@ -346,6 +357,8 @@ pub enum Event {
     },
     /// The response to [`ClusterSession::tell_ends`].
     EndsAnswered { token: u64, is_stored: bool },
+    /// The response to [`ClusterSession::produce_ends`].
+    EndsProduced { token: u64, answer: Answer },
     /// The response to a metadata request.
     Metadata(Cluster),
     /// The response to a request for a producer ID: the new ID, or the error message if the server

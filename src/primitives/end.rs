@@ -16,7 +16,7 @@
 //! An end is an instance's final count of record numbers and of refused calls. As a record it would
 //! appear in users' topics, so it has a request of its own, which only receivers advertise. That
 //! has the API key 27748. Its body is an array of strings, and that of the response
-//! an error code. A relay passes an end only to another receiver.
+//! an error code. A Kafka broker gets ends only in the topic that `watermarks.topic` names.
 //!
 //! * `exact`:
 //!   * Stated by: The close, once the rings are empty, or the recovery of those rings.

@@ -390,6 +390,8 @@ pub(crate) enum Notice {
     ClusterChange,
     /// Records are sent without idempotence, although the settings ask for it.
     NoIdempotence,
+    /// `watermarks.topic` cannot be written.
+    NoWatermarks,
 }
 
 /// A client's statistics and the problems that they show.

@@ -32,3 +32,4 @@ mod spool_drain;
 mod termination;
 mod text;
 mod topic_limit;
+mod watermark_topic;

@@ -162,7 +162,7 @@ pub const SECTIONS: &[Section] = &[
     Section {
         title: "Kafka",
         introduction: "These options also apply to `receivers://`. See docs/kafka.md for examples.",
-        common: &["client_id", "topic.auto_create"],
+        common: &["client_id", "topic.auto_create", "watermarks.topic"],
         tuning: &[
             "acks", "idempotence", "request.timeout", "metadata.age_max", "batch.window_bytes_max",
         ],

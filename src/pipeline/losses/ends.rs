@@ -3,10 +3,10 @@
 //! ```text
 //! close: the client's own end ---.              .--> the slot, for the next process
 //! sender: a drained orphan's -----+--> Ends ---+
-//! relay: its producers' ---------'              '--> every connected receiver
+//! relay: its producers' ---------'              '--> every connected receiver, or `watermarks.topic`
 //! ```
 //!
-//! An end is no record, so it takes no room in a spool and reaches no other kind of server.
+//! An end is no record, so it takes no room in a spool and never appears among the logs.
 
 use crate::primitives::end::{End, UNTOLD_MAX};
 
@@ -18,6 +18,9 @@ pub(crate) enum PeerSupport {
     Unknown,
     /// At least one server does.
     Supported,
+    /// `watermarks.topic` is missing or forbidden, and has taken nothing so far. Ends are kept in
+    /// case that changes, but nothing waits for them.
+    Refused,
     /// The output's protocol has no request for ends, or no server has advertised it so far.
     Unsupported,
 }
@@ -75,7 +78,7 @@ impl Ends {
     }
 
     pub(crate) fn has_room_for(&self, count: usize) -> bool {
-        self.untold.len() + count <= UNTOLD_MAX
+        self.untold.len() + count <= UNTOLD_MAX || self.peer_support == PeerSupport::Refused
     }
 
     /// Removes the ends that a receiver has stored, unless more was learned about them since.

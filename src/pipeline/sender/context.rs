@@ -15,6 +15,7 @@ use crate::pipeline::sender::connections::pool::ConnectionPool;
 use crate::pipeline::sender::dead_letters::REJECTED_HEADER;
 use crate::pipeline::sender::payload::{Payload, PayloadBuilder};
 use crate::pipeline::sender::reporting::events::ServerError;
+use crate::pipeline::sender::reporting::watermark_topic::WatermarkTopic;
 use crate::pipeline::sender::routers::batch::{PendingBatch, Sent};
 use crate::pipeline::sender::routers::producer::Sequence;
 use crate::pipeline::sender::routers::retry;
@@ -86,6 +87,8 @@ pub(super) struct SenderContext {
     pub(super) retried: VecMap<Arc<str>, String>,
     /// Messages for warnings, until the event loop adds them to the statistics.
     pub(super) notices: VecMap<Notice, String>,
+    /// The router finds its leaders, and the reporter writes to it.
+    pub(super) watermark_topic: Option<WatermarkTopic>,
     /// When a server first rejected a batch as too large, which lowered a topic's size limit. All
     /// such limits are forgotten `metadata.age_max` later. `None` if no limit is lowered.
     pub(super) limited_at: Option<Moment>,

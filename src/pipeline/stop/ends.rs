@@ -83,7 +83,7 @@ pub(crate) fn note_untold(shared: &DestinationContext, own: Option<&End>, slot: 
     let is_needed = |end: &End| match ends.peer_support {
         PeerSupport::Supported => end.has_records(),
         PeerSupport::Unknown => end.has_records() && end.instance != shared.instance,
-        PeerSupport::Unsupported => false,
+        PeerSupport::Refused | PeerSupport::Unsupported => false,
     };
     let must_stay = untold.iter().any(is_needed);
     // If the slot stays for any reason, this keeps the end known through a reboot.

@@ -15,6 +15,11 @@ pub(crate) enum Event {
         token: u64,
         is_stored: bool,
     },
+    /// The broker has answered the Produce request with ends that has this token.
+    EndsProduced {
+        token: u64,
+        answer: Answer,
+    },
     /// The SASL session will expire soon. The caller should drain this connection and open another.
     Expiring,
     HeartbeatAnswered,

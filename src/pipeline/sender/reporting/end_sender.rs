@@ -2,7 +2,8 @@
 //!
 //! A *round* sends some ends on every connection, so that each receiver's directory shows what the
 //! others should have. One receiver that has stored them is enough. Watermarks are sent once on
-//! every connection, outside the rounds.
+//! every connection, outside the rounds. A Kafka cluster gets both on one connection, for its
+//! `watermarks.topic`.
 //!
 //! Invariant: no end is told while a loss is unreported. That loss may be of an instance that no
 //! receiver knows, and the end would then make the receivers look complete.
@@ -11,14 +12,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::config::Settings;
-use crate::outputs::session::{Event, Routing};
+use crate::outputs::session::{Answer, Event, Routing};
 use crate::pipeline::losses::ends::{Ends, PeerSupport};
 use crate::pipeline::sender::context::SenderContext;
 use crate::pipeline::shared::mailbox::Mailbox;
 use crate::pipeline::shared::spool_handle::SpoolHandle;
 use crate::primitives::end::{End, EndKind};
 use crate::primitives::ids::{LaneId, Moment};
+use crate::record::line;
 use crate::ring::Arena;
+use crate::stats::Notice;
+use crate::sys::fs::stderr;
 
 /// The most ends in one request, which then has at most 64 KiB.
 const ROUND_ENDS_MAX: usize = 64;
@@ -110,7 +114,8 @@ impl EndSender {
             let mut ends = cx.backlog.mailbox().ends();
             if takes_ends {
                 ends.peer_support = PeerSupport::Supported;
-            } else if ends.peer_support == PeerSupport::Unknown {
+                cx.watermark_topic = None;
+            } else if ends.peer_support == PeerSupport::Unknown && cx.watermark_topic.is_none() {
                 ends.peer_support = PeerSupport::Unsupported;
             }
             // A lane keeps its ID when it reconnects.
@@ -118,9 +123,24 @@ impl EndSender {
                 round.asked.retain(|asked| *asked != lane);
             }
         }
-        if let Event::EndsAnswered { token, is_stored } = *event
-            && let Some(round) = self.round.as_mut().filter(|round| round.token == token)
+        if let Event::EndsAnswered { token, is_stored } = *event {
+            self.handle_answer(cx, lane, token, is_stored);
+        }
+        if let Event::EndsProduced { token, answer } = event
+            && let Some(topic) = &mut cx.watermark_topic
         {
+            topic.handle_answer(answer);
+            let is_stored = matches!(answer, Answer::Delivered(_));
+            if is_stored {
+                // A watermark can show that the topic works again.
+                self.tell_at = cx.now;
+            }
+            self.handle_answer(cx, lane, *token, is_stored);
+        }
+    }
+
+    fn handle_answer(&mut self, cx: &SenderContext, lane: LaneId, token: u64, is_stored: bool) {
+        if let Some(round) = self.round.as_mut().filter(|round| round.token == token) {
             round.pending.retain(|pending| *pending != lane);
             if is_stored {
                 round.is_stored = true;
@@ -132,6 +152,7 @@ impl EndSender {
     /// Queues the requests that are due.
     pub(crate) fn tell(&mut self, cx: &mut SenderContext, mailbox: &Mailbox) {
         self.finish_round(cx, mailbox);
+        maintain_topic(cx, mailbox);
         let has_unreported = mailbox.losses().journal.has_unreported();
         let mut ends = mailbox.ends();
         if ends.peer_support == PeerSupport::Supported
@@ -139,7 +160,7 @@ impl EndSender {
         {
             ends.add_transient(&end);
         }
-        if ends.has_watermarks() && !has_unreported && has_receiver(cx) {
+        if ends.has_watermarks() && !has_unreported && can_send(cx) {
             send_watermarks(cx, &ends.take_watermarks());
         }
         if ends.untold().is_empty() {
@@ -150,8 +171,9 @@ impl EndSender {
         }
         let may_tell =
             !has_unreported && !is_own_end_early(cx, ends.untold()) && cx.is_due(self.tell_at);
-        ends.set_stuck(self.is_failing || !may_tell);
-        if may_tell && self.round.is_none() && has_receiver(cx) {
+        let is_unavailable = cx.watermark_topic.as_ref().is_some_and(|it| it.is_unavailable());
+        ends.set_stuck(self.is_failing || is_unavailable || !may_tell);
+        if may_tell && self.round.is_none() && can_send(cx) {
             self.last_token += 1;
             self.round = Some(Round {
                 token: self.last_token,
@@ -172,7 +194,8 @@ impl EndSender {
         let Some(round) = &mut self.round else { return };
         round.ask(cx);
         round.pending.retain(|lane| cx.pool.cluster(*lane).is_some());
-        let is_answered = round.pending.is_empty() && !is_connecting(cx);
+        let awaits_others = cx.watermark_topic.is_none() && is_connecting(cx);
+        let is_answered = round.pending.is_empty() && !awaits_others;
         if !is_answered && cx.now < round.until {
             return;
         }
@@ -222,11 +245,47 @@ impl Round {
                 }
             }
         }
+        if let Some(topic) = &mut cx.watermark_topic
+            && self.asked.is_empty()
+            && let Some(lane) = topic.send(&mut cx.pool, cx.now, self.token, &self.ends)
+        {
+            self.asked.push(lane);
+            self.pending.push(lane);
+        }
         cx.wake_by(self.until);
     }
 }
 
+/// Makes the state of `watermarks.topic` known, and has it find a leader if ends are waiting.
+fn maintain_topic(cx: &mut SenderContext, mailbox: &Mailbox) {
+    let Some(topic) = &mut cx.watermark_topic else { return };
+    if let Some(warning) = topic.take_warning() {
+        // Commands and relays have no other channel for a client's warnings.
+        if cx.settings.client.is_command && !cx.settings.client.is_temporary {
+            let _unless_blocked = stderr::write_within(
+                &format!("logdrive: {}\n", line::plain(warning.as_bytes())),
+                Duration::ZERO,
+            );
+        }
+        cx.notices.insert(Notice::NoWatermarks, warning);
+    }
+
+    let mut ends = mailbox.ends();
+    ends.peer_support = topic.support();
+    let is_needed = ends.has_watermarks() || !ends.untold().is_empty();
+    if is_needed && let Some(at) = topic.search(&cx.pool, cx.now) {
+        cx.wake_by(at);
+    }
+}
+
 fn send_watermarks(cx: &mut SenderContext, watermarks: &[End]) {
+    if let Some(topic) = &mut cx.watermark_topic {
+        for watermarks in watermarks.chunks(ROUND_ENDS_MAX) {
+            topic.send(&mut cx.pool, cx.now, WATERMARKS_TOKEN, watermarks);
+        }
+        return;
+    }
+
     let texts = Vec::from_iter(watermarks.iter().map(End::to_string));
     for lane in cx.pool.ids() {
         if let Some(cluster) = cx.pool.cluster(lane).filter(|it| it.takes_watermarks()) {
@@ -261,6 +320,10 @@ fn is_connecting(cx: &SenderContext) -> bool {
     cx.pool.connections().any(|connection| !connection.is_ready())
 }
 
-fn has_receiver(cx: &mut SenderContext) -> bool {
+/// Returns whether a connected server takes ends.
+fn can_send(cx: &mut SenderContext) -> bool {
+    if let Some(topic) = &cx.watermark_topic {
+        return topic.route(&cx.pool).is_some();
+    }
     cx.pool.ids().any(|lane| cx.pool.cluster(lane).is_some_and(|cluster| cluster.takes_ends()))
 }

@@ -8,6 +8,7 @@ mod ack_forecast;
 mod end_sender;
 pub(super) mod events;
 pub(super) mod statistics;
+pub(super) mod watermark_topic;
 pub(super) mod withdrawal;
 
 use std::sync::Arc;

@@ -12,7 +12,7 @@ use zeroize::Zeroize;
 
 use crate::batch::HEADER_BYTES;
 use crate::outputs::kafka::client::error::{CommandError, SessionError};
-use crate::outputs::kafka::client::event::{ClusterView, Event, Outcome, Produced};
+use crate::outputs::kafka::client::event::{Answer, ClusterView, Event, Outcome, Produced};
 use crate::outputs::kafka::client::session::batches::Batches;
 use crate::outputs::kafka::client::versions;
 use crate::outputs::kafka::client::versions::Versions;
@@ -104,6 +104,10 @@ const REQUESTS_MAX: usize = 1024;
 /// The size limit of a batch, which keeps a request well within the protocol's 31-bit size prefix.
 const BATCH_BYTES_MAX: usize = 1 << 30;
 
+/// How long a broker may wait for the replicas of a batch of ends. It serves no later request of
+/// the connection meanwhile.
+const ENDS_TIMEOUT_MS: i32 = 1_000;
+
 /// The longest pause that the session makes when a broker asks it to throttle.
 const THROTTLE_MAX: Duration = Duration::from_secs(300);
 
@@ -177,6 +181,8 @@ enum Kind {
     ApiVersions,
     /// It has the caller's token.
     Ends(u64),
+    /// A Produce request with ends, likewise.
+    EndsBatch(u64),
     Heartbeat,
     Metadata,
     Produce(Batches),
@@ -295,6 +301,36 @@ impl Session {
         let version = offered.ok_or(CommandError::NotOffered(ApiKey::Ends))?;
         let request = ends::Request { ends: ends.iter().map(String::as_str).collect() };
         self.queue_request(now, version, Kind::Ends(token), |writer| request.encode(writer))?;
+        Ok(())
+    }
+
+    /// Sends a whole `batch` of ends in a Produce request of its own, which gets a response with
+    /// `token` whatever the option `acks` says.
+    pub(crate) fn produce_ends(
+        &mut self,
+        now: Moment,
+        token: u64,
+        topic: &str,
+        partition: i32,
+        batch: &[u8],
+    ) -> Result<(), CommandError> {
+        let version = self.accept_command(now)?.produce;
+        self.close_request();
+
+        let request = produce::RequestHead {
+            correlation_id: self.next_correlation_id,
+            client_id: &self.options.client_id,
+            acks: Acks::All.number(),
+            timeout_ms: ENDS_TIMEOUT_MS,
+            batches: &[produce::BatchHead { topic, partition, batch_bytes: batch.len() as u32 }],
+        };
+        let mut head = Vec::new();
+        request.encode(version, &mut head)?;
+        head.extend_from_slice(batch);
+        head.extend_from_slice(produce::request_tail(version));
+
+        let transmit = Transmit { head, batch: None, tail: &[] };
+        self.enqueue(now, version, Kind::EndsBatch(token), vec![transmit]);
         Ok(())
     }
 
@@ -585,6 +621,7 @@ impl Session {
                 self.events.push_back(Event::EndsAnswered { token, is_stored });
                 Ok(())
             }
+            &Kind::EndsBatch(token) => self.handle_ends_produced(now, token, version, reader),
             Kind::Heartbeat => {
                 let response = metadata::Response::decode(version, reader).map_err(malformed)?;
                 self.mute(now, api, version, response.throttle_ms);
@@ -627,6 +664,24 @@ impl Session {
                 self.handle_sasl_step(now, &response)
             }
         }
+    }
+
+    fn handle_ends_produced(
+        &mut self,
+        now: Moment,
+        token: u64,
+        version: i16,
+        reader: &mut Reader<'_>,
+    ) -> Result<(), SessionError> {
+        let api = ApiKey::Produce;
+        let response = produce::Response::decode(version, reader).map_err(malformed(api))?;
+        self.mute(now, api, version, response.throttle_ms);
+
+        if let Some(outcome) = response.topics.first().and_then(|topic| topic.partitions.first()) {
+            let answer = Answer::from_wire(outcome, &response.node_endpoints)?;
+            self.events.push_back(Event::EndsProduced { token, answer });
+        }
+        Ok(())
     }
 
     fn negotiate(
@@ -786,7 +841,7 @@ impl Kind {
             Kind::ApiVersions => ApiKey::ApiVersions,
             Kind::Ends(_) => ApiKey::Ends,
             Kind::Heartbeat | Kind::Metadata => ApiKey::Metadata,
-            Kind::Produce { .. } => ApiKey::Produce,
+            Kind::Produce { .. } | Kind::EndsBatch(_) => ApiKey::Produce,
             Kind::ProducerId => ApiKey::InitProducerId,
             Kind::SaslAuthenticate => ApiKey::SaslAuthenticate,
             Kind::SaslHandshake => ApiKey::SaslHandshake,
@@ -802,6 +857,7 @@ impl Kind {
             Kind::Produce(batches) => Some(batches),
             Kind::ApiVersions
             | Kind::Ends(_)
+            | Kind::EndsBatch(_)
             | Kind::Heartbeat
             | Kind::Metadata
             | Kind::ProducerId

@@ -283,6 +283,9 @@ impl PartitionedRouter {
             topic.has_records = true;
             topic.used_at = cx.now;
             if was_idle {
+                if let Some(watermarks) = &mut cx.watermark_topic {
+                    watermarks.add_log_topic(&name);
+                }
                 self.cluster.refresh_at_once();
             }
         }
@@ -299,7 +302,8 @@ impl PartitionedRouter {
         if self.cluster.must_bootstrap(cx) {
             self.connect(cx);
         }
-        if self.cluster.is_due(cx, self.needs_metadata) {
+        let is_stale = cx.watermark_topic.as_ref().is_some_and(|it| it.needs_metadata());
+        if self.cluster.is_due(cx, self.needs_metadata || is_stale) {
             self.cluster.handle_requested(cx);
             // Prefer responsive brokers.
             let mut lanes: Vec<LaneId> = cx.pool.in_turn().collect();
@@ -315,7 +319,8 @@ impl PartitionedRouter {
     /// connection, the response also identifies the cluster.
     pub(crate) fn request_metadata(&mut self, cx: &mut SenderContext, lane: LaneId) -> bool {
         let wanted = || self.topics.values().filter(|topic| is_wanted(topic, cx.now));
-        let names: Vec<&str> = wanted().map(|topic| &*topic.name).collect();
+        let mut names: Vec<&str> = wanted().map(|topic| &*topic.name).collect();
+        names.extend(cx.watermark_topic.as_ref().map(|topic| topic.name.as_str()));
         let may_create = cx.settings.session.topic_auto_create
             && cx.pool.connection(lane).is_some_and(|connection| connection.is_open);
         let missing =
@@ -369,6 +374,9 @@ impl PartitionedRouter {
                 cx.report_error(lane, &topic.name, reason);
             }
         }
+        if let Some(watermarks) = &mut cx.watermark_topic {
+            watermarks.handle_metadata(cx.now, &new.topics);
+        }
         self.checks_origins = true;
         cx.pool.open(cx.now, lane);
         self.connect(cx);
@@ -377,7 +385,12 @@ impl PartitionedRouter {
     fn connect(&self, cx: &mut SenderContext) {
         let wanted = self.topics.values().filter(|topic| is_wanted(topic, cx.now));
         let leaders = wanted.flat_map(|topic| topic.partitions.values()).filter_map(|it| it.leader);
-        self.cluster.connect(cx, &leaders.collect());
+        let mut leaders = VecSet::from_iter(leaders);
+        if let Some(leader) = cx.watermark_topic.as_ref().and_then(|it| it.further_leader(&leaders))
+        {
+            leaders.insert(leader);
+        }
+        self.cluster.connect(cx, &leaders);
     }
 
     #[cfg(all(test, feature = "receiver"))]

@@ -24,6 +24,7 @@ use crate::pipeline::source::EmptySource;
 use crate::pipeline::{DISK_SPOOL_BYTES, Volume, survey};
 use crate::primitives::clock::Clock;
 use crate::record::line;
+use crate::stats::Notice;
 use crate::stats::problem::{Problem, ProblemKind};
 use crate::storage::slots;
 use crate::storage::slots::SlotDirs;
@@ -204,7 +205,12 @@ fn check_client(
         if arguments.send {
             send(findings, &client, arguments.within, is_stopping);
         }
-        let _undelivered = client.close(CLOSE_DEADLINE);
+        let _undelivered = client.clone().close(CLOSE_DEADLINE);
+        if arguments.send
+            && let Some(refusal) = client.main_health().notices.get(&Notice::NoWatermarks)
+        {
+            findings.bad(refusal);
+        }
     });
     for dir in [ring.join(&name), spool.join(&name)].iter().filter(|dir| dir.exists()) {
         if let Err(error) = fs::remove_dir_all(dir) {

@@ -1,0 +1,246 @@
+//! Produces ends and watermarks to the topic that `watermarks.topic` names, for brokers that have
+//! no request for them.
+//!
+//! ```text
+//! key       the instance
+//! value     the text of an `End`
+//! time      when it was sent
+//! headers   `topics`: the topics that the client logs to, separated by commas; absent if unknown
+//! ```
+//!
+//! Ends give the same result in any order and number. So they need no producer ID, and go to any
+//! partition whose leader is connected. The topic is never created, and log records do not depend
+//! on it.
+
+use std::time::Duration;
+
+use crate::batch::plain::PlainBatch;
+use crate::config::Settings;
+use crate::outputs::session::{Answer, RetryHint, Routing, Topic, TopicState};
+use crate::pipeline::losses::ends::PeerSupport;
+use crate::pipeline::sender::connections::hosts::broker_endpoint;
+use crate::pipeline::sender::connections::pool::ConnectionPool;
+use crate::primitives::end::{End, WATERMARK_INTERVAL};
+use crate::primitives::ids::{EndpointId, LaneId, Moment};
+use crate::primitives::vec_map::VecSet;
+
+const TOPICS_HEADER: &[u8] = b"topics";
+/// A longer list of topics is omitted.
+const TOPICS_BYTES_MAX: usize = 1024;
+/// How long a leader may take to connect or to respond, before another partition is tried.
+const LEADER_TIME: Duration = Duration::from_secs(5);
+/// After this many temporary errors in a row, the topic counts as unusable.
+const FAILURES_MAX: u32 = 4;
+
+struct LedPartition {
+    index: i32,
+    leader: EndpointId,
+}
+
+pub(crate) struct WatermarkTopic {
+    pub(crate) name: String,
+    /// The value of [`TOPICS_HEADER`].
+    log_topics: Option<String>,
+    /// `None` until the first metadata.
+    partitions: Option<Vec<LedPartition>>,
+    /// Selects the partition that is tried first.
+    turn: usize,
+    /// Whether the metadata must be renewed before the next request.
+    is_stale: bool,
+    /// When to look for another leader, if none is connected.
+    search_at: Moment,
+    unanswered_since: Option<Moment>,
+    failures: u32,
+    has_stored: bool,
+    has_refused: bool,
+    warning: Option<String>,
+}
+
+impl WatermarkTopic {
+    /// Returns `None` if the destination has no such topic.
+    pub(crate) fn new(settings: &Settings, seed: u64, is_relay: bool) -> Option<Self> {
+        if settings.target.scheme.routing != Routing::Partitions {
+            return None;
+        }
+        Some(Self {
+            name: settings.session.watermarks_topic.clone()?,
+            // A relay does not know which of its producers uses which topic.
+            log_topics: (!is_relay).then(|| settings.topic.clone()),
+            partitions: None,
+            turn: seed as usize,
+            is_stale: false,
+            search_at: Moment(0),
+            unanswered_since: None,
+            failures: 0,
+            has_stored: false,
+            has_refused: false,
+            warning: None,
+        })
+    }
+
+    /// Notes that the client has records for the topic `name`.
+    pub(crate) fn add_log_topic(&mut self, name: &str) {
+        if let Some(topics) = &mut self.log_topics
+            && !topics.split(',').any(|known| known == name)
+        {
+            topics.push(',');
+            topics.push_str(name);
+        }
+        self.log_topics.take_if(|topics| topics.len() > TOPICS_BYTES_MAX);
+    }
+
+    pub(crate) fn needs_metadata(&self) -> bool {
+        self.is_stale
+    }
+
+    /// Returns the broker to connect to for this topic, unless one of the `leaders` will do.
+    pub(crate) fn further_leader(&self, leaders: &VecSet<EndpointId>) -> Option<EndpointId> {
+        if self.in_turn().any(|partition| leaders.contains(&partition.leader)) {
+            return None;
+        }
+        self.in_turn().next().map(|partition| partition.leader)
+    }
+
+    pub(crate) fn handle_metadata(&mut self, now: Moment, topics: &[Topic]) {
+        self.is_stale = false;
+        let Some(topic) = topics.iter().find(|topic| topic.name == self.name) else { return };
+        if self.partitions.is_none() {
+            self.search_at = now.after(LEADER_TIME);
+        }
+
+        let partitions = self.partitions.insert(Vec::new());
+        for partition in &topic.partitions {
+            if let Some(leader) = partition.leader.map(broker_endpoint) {
+                partitions.push(LedPartition { index: partition.index, leader });
+            }
+        }
+
+        match &topic.state {
+            TopicState::Open | TopicState::Creating => {}
+            TopicState::Missing(_) => self.note_refusal("the topic does not exist; create it"),
+            TopicState::Refused(cause) => self.note_refusal(cause),
+        }
+    }
+
+    pub(super) fn handle_answer(&mut self, answer: &Answer) {
+        self.unanswered_since = None;
+        match answer {
+            Answer::Delivered(_) => {
+                self.has_stored = true;
+                self.failures = 0;
+            }
+            Answer::Retriable(error) if error.hint == RetryHint::Denied => {
+                self.note_refusal(&error.reason);
+            }
+            Answer::Retriable(error) => {
+                self.try_another_leader();
+                self.failures = self.failures.saturating_add(1);
+                if self.failures >= FAILURES_MAX {
+                    self.note_refusal(&error.reason);
+                }
+            }
+            Answer::Rejected(error) => self.note_refusal(&error.reason),
+            _ => self.note_refusal("the broker does not take its records"),
+        }
+    }
+
+    /// Once a verifier may have seen a watermark, it waits for the end, whatever has failed since.
+    pub(super) fn support(&self) -> PeerSupport {
+        if self.has_refused && !self.has_stored {
+            PeerSupport::Refused
+        } else if self.partitions.is_some() {
+            PeerSupport::Supported
+        } else {
+            PeerSupport::Unknown
+        }
+    }
+
+    /// Returns the warning about the first refusal, once.
+    pub(super) fn take_warning(&mut self) -> Option<String> {
+        self.warning.take()
+    }
+
+    /// Returns whether the latest metadata shows no partition to write to.
+    pub(super) fn is_unavailable(&self) -> bool {
+        self.partitions.as_ref().is_some_and(Vec::is_empty)
+    }
+
+    /// Looks for a leader that takes the waiting ends. Returns when to call again, if there is none.
+    pub(super) fn search(&mut self, pool: &ConnectionPool, now: Moment) -> Option<Moment> {
+        let is_silent = self.unanswered_since.is_some_and(|at| now.since(at) >= LEADER_TIME);
+        if self.partitions.is_none() || self.route(pool).is_some() && !is_silent {
+            return None;
+        }
+        if now < self.search_at {
+            return Some(self.search_at);
+        }
+
+        self.try_another_leader();
+        let pause = if self.is_unavailable() { WATERMARK_INTERVAL } else { LEADER_TIME };
+        self.search_at = now.after(pause);
+        Some(now)
+    }
+
+    /// Returns a partition that can be written now, after the lane of its leader.
+    pub(super) fn route(&self, pool: &ConnectionPool) -> Option<(LaneId, i32)> {
+        if self.is_stale {
+            return None;
+        }
+        self.in_turn().find_map(|partition| {
+            let is_to_leader = |lane: &LaneId| {
+                let connection = pool.connection(*lane);
+                connection.is_some_and(|it| it.is_open && it.target.endpoint == partition.leader)
+            };
+            Some((pool.ids().find(is_to_leader)?, partition.index))
+        })
+    }
+
+    /// Sends `ends` in one batch. Returns the lane whose response will have `token`.
+    pub(super) fn send(
+        &mut self,
+        pool: &mut ConnectionPool,
+        now: Moment,
+        token: u64,
+        ends: &[End],
+    ) -> Option<LaneId> {
+        let (lane, partition) = self.route(pool)?;
+
+        let header = self.log_topics.as_ref().map(|it| (TOPICS_HEADER, Some(it.as_bytes())));
+        let mut batch = PlainBatch::default();
+        for end in ends {
+            let key = end.instance.to_string();
+            batch.push(key.as_bytes(), end.to_string().as_bytes(), header.as_slice());
+        }
+        let batch = batch.finish(0, ends.len() as i32, pool.wall_ms());
+
+        if !pool.cluster(lane)?.produce_ends(now, token, &self.name, partition, &batch) {
+            return None;
+        }
+        self.unanswered_since.get_or_insert(now);
+        Some(lane)
+    }
+
+    fn in_turn(&self) -> impl Iterator<Item = &LedPartition> {
+        let partitions = self.partitions.as_deref().unwrap_or_default();
+        let first = self.turn.checked_rem(partitions.len()).unwrap_or(0);
+        partitions[first..].iter().chain(&partitions[..first])
+    }
+
+    fn try_another_leader(&mut self) {
+        self.turn = self.turn.wrapping_add(1);
+        self.is_stale = true;
+        self.unanswered_since = None;
+    }
+
+    fn note_refusal(&mut self, cause: &str) {
+        if self.has_refused {
+            return;
+        }
+        self.has_refused = true;
+        self.warning = Some(format!(
+            "cannot write to watermarks.topic {}: {cause}. No record is affected, but `logdrive \
+             verify` cannot tell whether the latest ones have arrived",
+            self.name
+        ));
+    }
+}
