@@ -36,8 +36,9 @@
 //! by then. Watermarks are neither merged, saved nor retried, because the next one follows soon.
 //!
 //! An end whose `INSTANCE` begins with the bytes `pause:` is a *pause*: a sidecar may not have read
-//! what was written from `FIRST` to `TIME`. It is stated as `cut`, and withdrawn as `exact`. It has
-//! no kind or field of its own, because earlier receivers would not store those.
+//! what was written from `FIRST` to `TIME`. It is stated as `cut`, and withdrawn as `exact`. While
+//! no statement has a `TIME`, the sidecar is still away. A pause has no kind or field of its own,
+//! because earlier receivers would not store those.
 //!
 //! A close waits at most 2 s for this, and not at all for a server that is failing. Ends that could
 //! not be sent are saved in the slot, which then stays even without records. Whoever removes a

@@ -61,7 +61,12 @@ impl ApiServer {
 
     /// Answers a list with `pods`, and returns the watch that follows.
     pub fn list_and_watch(&self, pods: &[Value]) -> Exchange {
-        let mut list = self.request("resourceVersion=0 ").respond(200);
+        self.list_at_and_watch("0", pods)
+    }
+
+    /// Does so for a list that asks for the resource `version`.
+    pub fn list_at_and_watch(&self, version: &str, pods: &[Value]) -> Exchange {
+        let mut list = self.request(&format!("node-1&resourceVersion={version} ")).respond(200);
         let items = (!pods.is_empty()).then_some(pods);
         list.send(&json!({"metadata": {"resourceVersion": "7"}, "items": items}).to_string());
         list.end();
@@ -75,6 +80,10 @@ impl Exchange {
     pub fn respond(mut self, status: u16) -> Self {
         self.write(&format!("HTTP/1.1 {status} Status\r\nTransfer-Encoding: chunked\r\n\r\n"));
         self
+    }
+
+    pub fn throttle(mut self, seconds: u64) {
+        self.write(&format!("HTTP/1.1 429 Status\r\nRetry-After: {seconds}\r\n\r\n"));
     }
 
     /// Sends an event in two chunks, as a proxy may.

@@ -2,6 +2,7 @@
 
 use std::net::{IpAddr, Ipv6Addr};
 use std::process::Command;
+use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
@@ -9,6 +10,7 @@ use crate::Host;
 use crate::api_server::ApiServer;
 use crate::support::listeners::Metrics;
 use crate::support::{certificates, process_loopback_ip, reserved_address, wait};
+use crate::verdict::verdict;
 
 const APP: &str = "pod_labels.app";
 
@@ -83,13 +85,13 @@ fn a_watch_resumes_with_a_rotated_token_and_lists_again_after_errors() {
     watch.end();
     let mut watch = server.request("resourceVersion=9 ").respond(200);
     watch.event("ERROR", &json!({"kind": "Status", "metadata": {}, "code": 410}));
-    let list = server.request("resourceVersion=0 ");
+    let list = server.request("node-1&resourceVersion=9 ");
     certificates::write(&host.log("token"), "second");
     list.respond(401);
     let mut list = server.request("Bearer second").respond(200);
     list.send("<html>");
     list.end();
-    let _watch = server.list_and_watch(&[pod("2", "new")]);
+    let _watch = server.list_at_and_watch("9", &[pod("2", "new")]);
     assert_eq!(host.pod_attributes("shop_web_1", "deleted pod")[APP], "old");
     assert_eq!(host.pod_attributes("shop_web_2", "same name")[APP], "new");
     host.stop();
@@ -100,7 +102,7 @@ fn the_log_of_an_unknown_pod_waits_while_a_silent_watch_is_replaced() {
     let (mut host, server, _) = start(process_loopback_ip());
     let _silent = server.list_and_watch(&[]);
     host.write_pod_log("shop_web_1", "early");
-    let _watch = server.list_and_watch(&[pod("1", "web")]);
+    let _watch = server.list_at_and_watch("7", &[pod("1", "web")]);
     assert_eq!(host.record("early")["attributes"][APP], "web");
     host.stop();
 }
@@ -149,4 +151,40 @@ fn the_check_names_a_wrong_setting() {
     assert_refused(command(&host, &server, "node-1").env_remove(variable), variable);
     std::fs::remove_file(host.log("token")).unwrap();
     assert_refused(&mut command(&host, &server, "node-1"), "mount the service account's token");
+}
+
+#[test]
+#[allow(clippy::disallowed_methods, reason = "it measures another process")]
+fn retry_after_is_honoured_and_an_unknown_version_gives_way_to_the_newest() {
+    let (mut host, server, _) = start(process_loopback_ip());
+    server.list_and_watch(&[]).end();
+    let watch = server.request("watch=true");
+    let throttled_at = Instant::now();
+    watch.throttle(2);
+    let watch = server.request("watch=true");
+    assert!(throttled_at.elapsed() >= Duration::from_secs(2));
+    watch.respond(410);
+    server.request("node-1&resourceVersion=7 ").respond(504);
+    let _watch = server.list_at_and_watch("", &[]);
+    host.stop();
+}
+
+#[test]
+fn a_node_with_services_is_unknown_without_its_sidecar_and_a_drained_one_is_not() {
+    let (mut host, server, _) = start(process_loopback_ip());
+    let mut web = pod("1", "web");
+    web["metadata"]["ownerReferences"] = json!([{"kind": "ReplicaSet", "name": "web-5d"}]);
+    let _watch = server.list_and_watch(&[web.clone()]);
+    host.pod_attributes("shop_web_1", "one");
+    host.stop();
+    let (passes, line) = verdict(&host);
+    assert!(!passes && line.contains("UNKNOWN"), "{line}");
+
+    host.sidecar = Some(command(&host, &server, "node-1").spawn().unwrap());
+    web["metadata"]["deletionTimestamp"] = "2026-01-01T00:00:00Z".into();
+    let _watch = server.list_and_watch(&[web]);
+    host.pod_attributes("shop_web_1", "two");
+    host.stop();
+    let (passes, line) = verdict(&host);
+    assert!(passes, "{line}");
 }

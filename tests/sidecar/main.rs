@@ -19,5 +19,6 @@ mod otlp;
 mod reload;
 mod shutdown;
 mod syslog;
+mod verdict;
 
 use support::sidecar::Host;

@@ -12,9 +12,10 @@ use prost::Message;
 use serde_json::{Value, json};
 use tiny_http::{Header, Response, Server};
 
+use crate::api_server::ApiServer;
 use crate::http_input::post;
 use crate::support::test_env::TestEnv;
-use crate::support::{reserved_address, wait};
+use crate::support::{process_loopback_ip, reserved_address, wait};
 
 const PROTOBUF: &str = "Content-Type: application/x-protobuf\r\n";
 const ID: &str = "log.record.uid";
@@ -27,10 +28,13 @@ struct Relay {
 
 impl Relay {
     fn start(env: &TestEnv, options: &str, arguments: &[&str]) -> Self {
+        Self::start_with(Command::new(env!("CARGO_BIN_EXE_logdrive")), env, options, arguments)
+    }
+
+    fn start_with(mut command: Command, env: &TestEnv, options: &str, arguments: &[&str]) -> Self {
         let (server, address) = (Server::http("127.0.0.1:0").unwrap(), reserved_address());
         let options = format!("lanes=1&{options}");
         let url = env.url_with_scheme("otlp", &[server.server_addr()], &options);
-        let mut command = Command::new(env!("CARGO_BIN_EXE_logdrive"));
         command.args(["sidecar", "--to", &url, "--otlp", &address.to_string(), "--spool"]);
         let sidecar = command.arg(env.spool_dir()).args(arguments).spawn().unwrap();
         let relay = Self { sidecar, address, server };
@@ -170,5 +174,81 @@ fn a_backlog_of_container_json_arrives_typed_with_the_pod_as_its_resource() {
         let record = record_of(group);
         assert_eq!(record.time_unix_nano, 1_798_020_000_123_456_789);
         assert_eq!(record.attributes[2..4], typed(json!({"_pod": "x", "user": {"n": [n, 0.5]}})));
+    }
+}
+
+/// Returns the metadata of some pods, each with resource attributes that it must get.
+fn pods_and_resources() -> [(Value, Value); 7] {
+    let owner = |kind, name| json!([{"kind": kind, "name": name}]);
+    let labels = json!({
+        "app.kubernetes.io/name": "mysql",
+        "app.kubernetes.io/instance": "orders",
+        "app.kubernetes.io/version": "8",
+    });
+    let annotations = json!({"resource.opentelemetry.io/service.name": "chosen"});
+    let hash = json!({"pod-template-hash": "5d"});
+    [
+        (json!({}), json!({"service.name": "pod", "k8s.node.name": "node-1"})),
+        (
+            json!({"ownerReferences": owner("ReplicaSet", "web-5d"), "labels": hash}),
+            json!({"service.name": "web", "k8s.deployment.name": "web"}),
+        ),
+        (
+            json!({"ownerReferences": owner("Job", "sum-29979360")}),
+            json!({"service.name": "sum", "k8s.cronjob.name": "sum"}),
+        ),
+        (
+            json!({"ownerReferences": owner("Job", "sum-20270101")}),
+            json!({"service.name": "sum-20270101", "k8s.job.name": "sum-20270101"}),
+        ),
+        (
+            json!({"ownerReferences": owner("DaemonSet", "proxy")}),
+            json!({"service.name": "proxy", "k8s.daemonset.name": "proxy"}),
+        ),
+        (
+            json!({"ownerReferences": owner("StatefulSet", "db"), "labels": labels}),
+            json!({"service.name": "orders", "k8s.statefulset.name": "db"}),
+        ),
+        (
+            json!({"annotations": annotations, "labels": labels}),
+            json!({"service.name": "chosen", "service.namespace": "shop", "service.version": "8"}),
+        ),
+    ]
+}
+
+#[test]
+fn a_pod_gets_its_workload_and_node_and_on_request_its_service() {
+    let env = TestEnv::new();
+    let dir = env.file("pods");
+    fs::create_dir(&dir).unwrap();
+    let server = ApiServer::start(process_loopback_ip(), &dir);
+    let mut command = Command::new(env!("CARGO_BIN_EXE_logdrive"));
+    command.env("KUBERNETES_SERVICE_HOST", server.address().ip().to_string());
+    command.env("KUBERNETES_SERVICE_PORT", server.address().port().to_string());
+    let arguments = [
+        "--start=beginning",
+        "--kubernetes-node=node-1",
+        "--kubernetes-service-names",
+        &format!("--kubernetes-credentials={}", dir.display()),
+        &format!("--tail={}/*/*/*.log", dir.display()),
+    ];
+    let relay = Relay::start_with(command, &env, "attributes=host:node-1", &arguments);
+    let mut pods = Vec::new();
+    for (uid, (mut metadata, _)) in pods_and_resources().into_iter().enumerate() {
+        metadata["namespace"] = "shop".into();
+        metadata["name"] = "pod".into();
+        metadata["uid"] = uid.to_string().into();
+        pods.push(json!({"metadata": metadata}));
+    }
+    let _watch = server.list_and_watch(&pods);
+
+    for (uid, (_, expected)) in pods_and_resources().iter().enumerate() {
+        let container = dir.join(format!("shop_pod_{uid}/app"));
+        fs::create_dir_all(&container).unwrap();
+        fs::write(container.join("0.log"), "2026-01-01T00:00:00.0Z stdout F text\n").unwrap();
+        let found = relay.receive(1).remove(0).resource.unwrap().attributes;
+        let expected: Vec<_> = serde_json::from_value(pairs(expected)).unwrap();
+        assert!(expected.iter().all(|pair| found.contains(pair)), "{uid}: {found:?}");
+        assert_eq!(found.iter().filter(|pair| pair.key.ends_with("service.name")).count(), 1);
     }
 }

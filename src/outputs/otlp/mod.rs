@@ -7,7 +7,8 @@
 //!   defaults to the topic. A record's own value replaces these three.
 //! * `service.instance.id`: The `attributes` option or the record; otherwise see `instance`.
 //! * Resource of a container log: Also its pod attributes, repeated as `k8s.namespace.name`,
-//!   `k8s.pod.name`, `k8s.pod.uid`, `k8s.container.name` or `container.id`.
+//!   `k8s.pod.name`, `k8s.pod.uid`, `k8s.container.name`, `k8s.node.name`, `container.id`, and the
+//!   workload's name, such as `k8s.deployment.name`.
 //! * Scope: `logger` or `target`; otherwise `logdrive`.
 //! * Trace and span id: `trace_id` and `span_id`, as bytes or hexadecimal. An invalid id stays an
 //!   attribute.

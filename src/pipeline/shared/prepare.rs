@@ -84,7 +84,8 @@ pub(crate) fn destination_info(slot: &Slot, settings: &Settings) -> DestinationI
 pub(crate) fn origin(settings: &Settings) -> String {
     let name = settings.role.as_ref().map_or(&settings.client.name, |role| &role.client);
     let name = settings.client.acts_for.as_ref().unwrap_or(name);
-    Origin::encode(name, &host::own_name().unwrap_or_default())
+    let host = settings.client.node.clone().or_else(host::own_name);
+    Origin::encode(name, &host.unwrap_or_default())
 }
 
 /// Returns the size of each thread's buffer in the flight recorder, or 0 if the recorder is off.

@@ -18,5 +18,6 @@ pub(crate) mod filter;
 pub(crate) mod journal;
 pub(crate) mod kubernetes;
 pub(crate) mod listen;
+pub(crate) mod pause;
 pub(crate) mod settings;
 mod time;

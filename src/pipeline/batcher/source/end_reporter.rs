@@ -1,8 +1,9 @@
-//! Ends the instances under which a source reports the input that it has dropped.
+//! Ends the instances under which a source reports dropped input, and tells its pauses.
 
 use crate::pipeline::shared::context::DestinationContext;
 use crate::pipeline::shared::prepare;
 use crate::primitives::end::{End, EndKind};
+use crate::primitives::ids::InstanceId;
 use crate::primitives::loss::Loss;
 
 pub(crate) struct EndReporter(DestinationContext);
@@ -15,9 +16,18 @@ impl EndReporter {
     /// Has the sender tell that the instance of `loss` has this client's name and host, and no
     /// further records. A later call may raise the count.
     pub(crate) fn report(&self, loss: &Loss) {
-        let mut end = End::new(loss.instance, EndKind::Exact, &prepare::origin(&self.0.settings));
+        let mut end = self.create(loss.instance, EndKind::Exact);
         end.records = loss.records.end;
-        self.0.mailbox.ends().add(&end);
+        self.tell(&end);
+    }
+
+    /// Returns an end with this client's name and host.
+    pub(crate) fn create(&self, instance: InstanceId, kind: EndKind) -> End {
+        End::new(instance, kind, &prepare::origin(&self.0.settings))
+    }
+
+    pub(crate) fn tell(&self, end: &End) {
+        self.0.mailbox.ends().add(end);
         self.0.sender.wake();
     }
 }

@@ -28,6 +28,7 @@ use crate::sys::backport;
 use crate::sys::sync::mutex::Mutex;
 use crate::tools::service;
 use crate::tools::sidecar::journal::Checkpoint;
+use crate::tools::sidecar::pause::Outage;
 
 /// Sources with backpressure (all but datagrams) pause while they have this many bytes in the input
 /// queue. This is a soft limit: one push may exceed it.
@@ -76,6 +77,8 @@ struct State {
     /// retries. They are counted as dropped if the queue closes first.
     unrepeatable: u64,
     is_spool_full: bool,
+    /// Whether the journal or a listener does not work.
+    has_failed_source: bool,
     /// The batcher's thread, while it sleeps.
     sleeper: Option<Thread>,
 }
@@ -117,6 +120,7 @@ impl Queue {
             report: None,
             report_at: Moment(0),
             ends: None,
+            outage: Outage::default(),
         };
         (queue, Box::new(drain))
     }
@@ -162,6 +166,10 @@ impl Queue {
 
     pub(crate) fn set_spool_full(&self, is_full: bool) {
         self.state.lock().is_spool_full = is_full;
+    }
+
+    pub(crate) fn set_failed_source(&self, has_failed: bool) {
+        self.state.lock().has_failed_source = has_failed;
     }
 
     /// Appends `records`, and returns the total number of records pushed so far, to be passed to
@@ -277,9 +285,19 @@ struct QueueSource {
     report: Option<u64>,
     report_at: Moment,
     ends: Option<EndReporter>,
+    outage: Outage,
 }
 
 impl QueueSource {
+    fn report_outage(&mut self) {
+        let is_failing = self.queue.state.lock().has_failed_source;
+        if let Some(pause) = self.outage.observe(is_failing, self.clock.wall_nanos())
+            && let Some(ends) = &self.ends
+        {
+            pause.tell(ends);
+        }
+    }
+
     /// Queues loss reports for the input dropped since the last report. Does nothing while an
     /// earlier report has not reached the spool.
     fn report_drops(&mut self) {
@@ -383,6 +401,7 @@ impl RecordSource for QueueSource {
         if now >= self.report_at {
             self.report_at = now.after(REPORT_INTERVAL);
             self.report_drops();
+            self.report_outage();
             // Retried every interval, and logged if it still fails at shutdown.
             let _ = self.queue.drops.lock().save();
         }

@@ -11,9 +11,10 @@
 //! that is not yet reported. They use their own instance IDs, and cause 5 for `overflow`.
 //!
 //! The 512-byte header of `@sources/files` has the magic `LDFILES2`, the writing instance (16
-//! bytes), the next entry number (4) and a CRC-32C of these (4). Entries follow, padded to
-//! multiples of 128 bytes so that an update never crosses a sector. Zeroed space is free. Log
-//! content is checksummed after decompression; times are nanoseconds since the epoch.
+//! bytes), the next entry number (4) and a CRC-32C of these (4). Then come the fields of
+//! [`ReadTime`] (8, 8 and 16) and their CRC-32C (4), which are zero before 0.2.3. Entries follow,
+//! padded to multiples of 128 bytes so that an update never crosses a sector. Zeroed space is free.
+//! Log content is checksummed after decompression; times are nanoseconds since the epoch.
 //!
 //! ```text
 //!   0     4  CRC-32C from offset 4 to the end of the path
@@ -24,6 +25,7 @@
 //!  40     8  When the head last grew or the file ended; for a glob, its last scan
 //!  48     2  Path length
 //!  50     1  1 active, 2 glob, 3 rotated and read, 4 complete, 5 lost, 6 ignored
+//!  51     1  1 if its pod has opted out
 //!  52     4  Read order among the entries of this path
 //!  56 8 + 8  File size and modification time when last verified
 //!  72 8 + 4  Known content length; in states 4 and 6, checksum of the last 1,024 bytes
@@ -50,6 +52,7 @@ use crate::tools::sidecar::files::SECOND;
 use crate::tools::sidecar::files::fingerprint::{Head, Mark, V1_BYTES};
 
 pub(crate) const HEADER_BYTES: usize = 512;
+const READ_TIME_START: usize = 32;
 const UNIT_BYTES: usize = 128;
 const V1_ENTRY_BYTES: usize = 512;
 const V1_PATH_START: usize = 64;
@@ -118,6 +121,38 @@ pub(crate) struct Checkpoint {
     /// When the checkpoint was created, `head` was last extended, or the state became `Complete` or
     /// `Lost`, in Unix nanoseconds. For a glob, it is the time of the last scan.
     pub(crate) since: u64,
+    /// Whether its pod had opted out when the API server last reported it.
+    pub(crate) is_excluded: bool,
+}
+
+/// What the next run needs to know of the time that this one has covered.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct ReadTime {
+    /// The lines written before this time are in the spool.
+    pub(crate) read_until: u64,
+    /// When all directories were last listed.
+    pub(crate) listed_at: u64,
+    /// The pause that was stated from `read_until` on, and can still be withdrawn.
+    pub(crate) pause: Option<InstanceId>,
+}
+
+impl ReadTime {
+    pub(crate) fn encode_into(&self, header: &mut [u8]) {
+        let mut bytes = Vec::from(self.read_until.to_le_bytes());
+        bytes.extend(self.listed_at.to_le_bytes());
+        bytes.extend(self.pause.map_or([0; 16], |id| id.0));
+        bytes.extend(crc32c(&bytes).to_le_bytes());
+        header[READ_TIME_START..][..bytes.len()].copy_from_slice(&bytes);
+    }
+
+    fn decode(header: &[u8]) -> Option<Self> {
+        let bytes = header.get(READ_TIME_START..)?;
+        if u32_at(bytes, 32)? != crc32c(&bytes[..32]) {
+            return None;
+        }
+        let pause = field(bytes, 16).filter(|id| *id != [0; 16]).map(InstanceId);
+        Some(Self { read_until: u64_at(bytes, 0)?, listed_at: u64_at(bytes, 8)?, pause })
+    }
 }
 
 /// The content of a checkpoint file.
@@ -126,6 +161,7 @@ pub(crate) struct Decoded {
     /// The instance that wrote the file, and the next unused checkpoint number. `None` if the
     /// header is damaged.
     pub(crate) header: Option<(InstanceId, u32)>,
+    pub(crate) read_time: Option<ReadTime>,
     pub(crate) checkpoints: Vec<Checkpoint>,
     pub(crate) is_damaged: bool,
 }
@@ -133,7 +169,19 @@ pub(crate) struct Decoded {
 impl Checkpoint {
     pub(crate) fn new(state: State, path: Arc<Path>, since: u64) -> Self {
         let (id, stamp, head, committed, end) = Default::default();
-        Self { number: 0, state, path, id, stamp, head, committed, end, rank: 0, since }
+        Self {
+            number: 0,
+            state,
+            path,
+            id,
+            stamp,
+            head,
+            committed,
+            end,
+            rank: 0,
+            since,
+            is_excluded: false,
+        }
     }
 
     /// Encodes this checkpoint as an entry of the checkpoint file, padded to a multiple of
@@ -149,7 +197,7 @@ impl Checkpoint {
         bytes.extend(self.head.checksum.to_le_bytes());
         bytes.extend(self.since.to_le_bytes());
         bytes.extend((path.len() as u16).to_le_bytes());
-        bytes.extend([self.state as u8, 0]);
+        bytes.extend([self.state as u8, self.is_excluded.into()]);
         bytes.extend(self.rank.to_le_bytes());
         bytes.extend(self.stamp.size.to_le_bytes());
         bytes.extend(self.stamp.modified.to_le_bytes());
@@ -184,8 +232,9 @@ pub(crate) fn decode(bytes: &[u8]) -> io::Result<Decoded> {
         return Err(io::Error::other("a newer version of logdrive wrote them; upgrade logdrive"));
     }
     let is_damaged = header.is_none() && !bytes.is_empty();
+    let read_time = ReadTime::decode(bytes);
     let (mut decoded, mut at) =
-        (Decoded { header, checkpoints: Vec::new(), is_damaged }, HEADER_BYTES);
+        (Decoded { header, read_time, checkpoints: Vec::new(), is_damaged }, HEADER_BYTES);
     // The checksum distinguishes the versions, so entries survive a damaged header.
     while let Some(rest @ [_, ..]) = bytes.get(at..) {
         if let Some((checkpoint, length)) = decode_v2(rest).or_else(|| decode_v1(rest)) {
@@ -242,6 +291,7 @@ fn decode_common(bytes: &[u8], path_start: usize) -> Option<Checkpoint> {
 
 fn decode_v2(bytes: &[u8]) -> Option<(Checkpoint, usize)> {
     let mut checkpoint = decode_common(bytes, UNIT_BYTES)?;
+    checkpoint.is_excluded = bytes.get(51) == Some(&1);
     checkpoint.rank = u32_at(bytes, 52)?;
     checkpoint.stamp = Stamp { size: u64_at(bytes, 56)?, modified: u64_at(bytes, 64)? };
     checkpoint.end = mark_at(bytes, 72)?;

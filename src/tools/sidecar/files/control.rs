@@ -49,6 +49,8 @@ pub(super) struct Status {
     pub(crate) is_finished: bool,
     pub(crate) starts: Vec<String>,
     losses_taken: u64,
+    /// Whether lines may have been missed for good since the last tick.
+    has_missed: bool,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -58,6 +60,10 @@ pub(crate) struct Metrics {
     pub(crate) lost_files: u64,
     /// The number of unread bytes that the lost files are known to have had.
     pub(crate) lost_bytes: u64,
+    /// Containers' logs that were read to their known end, and deleted while they were not open.
+    pub(crate) vanished_files: u64,
+    /// How often files may have come and gone unseen.
+    pub(crate) unobserved_changes: u64,
     /// The size of the deleted files that are still open.
     pub(crate) deleted_bytes: u64,
     /// Records that were shipped without their pod's metadata.
@@ -180,14 +186,26 @@ impl Control {
         }
     }
 
-    /// Logs `notice` as a warning about `path`. A notice of lost data is counted in the metrics and
-    /// logged every time. Any other is logged only once, as by [`Control::warn`].
+    /// Logs `notice` as a warning about `path`. A notice of lines that were or may have been missed
+    /// is counted and logged every time. Any other is logged only once, as by [`Control::warn`].
     pub(super) fn notify(&self, path: &Path, notice: &Notice) {
-        let Some(bytes) = notice.lost_bytes() else { return self.warn(path, &notice.to_string()) };
+        match (notice, notice.lost_bytes()) {
+            (_, Some(bytes)) => self.update(|status| {
+                status.metrics.lost_files += 1;
+                status.metrics.lost_bytes += bytes;
+            }),
+            (Notice::Vanished, None) => self.update(|status| status.metrics.vanished_files += 1),
+            (Notice::Unobserved { .. }, None) => {
+                self.update(|status| status.metrics.unobserved_changes += 1)
+            }
+            (_, None) => return self.warn(path, &notice.to_string()),
+        }
+        self.update(|status| status.has_missed = true);
         self.warnings.lock().push(path, &notice.to_string());
-        self.update(|status| {
-            status.metrics.lost_files += 1;
-            status.metrics.lost_bytes += bytes;
-        });
+    }
+
+    /// Returns whether lines may have been missed since the last call.
+    pub(super) fn take_missed(&self) -> bool {
+        mem::take(&mut self.status.lock().has_missed)
     }
 }

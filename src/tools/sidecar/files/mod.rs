@@ -16,6 +16,7 @@
 //! | identify them | `reconcile` (the decisions), `contents` (their I/O), `fingerprint` |
 //! | read them | `reader`, `handles`, `archive`, `parse`, `pods` |
 //! | remember them | `table`, `checkpoint`, `store`, `retire` |
+//! | vouch for them | `coverage`, `goals`, `unseen` |
 //!
 //! # Rotation
 //!
@@ -52,7 +53,8 @@
 //! lines are lost if the sidecar restarts or they exceed `deleted_bytes_max`.
 //!
 //! If a checkpoint's file cannot be found, the sidecar logs the path, offset and known unread
-//! bytes, and counts a loss. Reading resumes if the file turns up. Three losses cannot be counted:
+//! bytes, and counts a loss. A container's log without such bytes causes only a pause. Reading
+//! resumes if the file turns up. Three losses cannot be counted:
 //!
 //! * files that are created and deleted while the sidecar is stopped;
 //! * an overwrite or a missed rotation that repeats the previous content byte for byte;
@@ -76,7 +78,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::pipeline::source::{RecordSource, Unread};
+use crate::pipeline::source::{EndReporter, RecordSource, Unread};
 use crate::primitives::clock::Clock;
 use crate::primitives::ids::{InstanceId, Moment, SourcePosition};
 use crate::record::{Record, Severity, Structured};
@@ -91,10 +93,12 @@ pub(crate) mod checkpoint;
 pub(crate) mod config;
 mod contents;
 mod control;
+mod coverage;
 mod fingerprint;
 #[cfg(any(test, fuzzing))]
 pub(crate) mod fuzz;
 mod globs;
+mod goals;
 mod handles;
 mod listing;
 mod names;
@@ -112,6 +116,7 @@ mod store;
 mod symlinks;
 mod table;
 mod tailer;
+mod unseen;
 #[cfg_attr(not(target_os = "linux"), path = "watch_by_polling.rs")]
 mod watch;
 
@@ -181,6 +186,7 @@ pub(crate) struct Files {
     tailer: Option<Tailer>,
     retry_at: Moment,
     read_times: ReadTimes,
+    reporter: Option<EndReporter>,
 }
 
 impl Files {
@@ -202,6 +208,7 @@ impl Files {
                 tailer: None,
                 retry_at,
                 read_times: ReadTimes::default(),
+                reporter: None,
             },
             control,
         )
@@ -244,9 +251,33 @@ impl Files {
     fn running(&mut self) -> Option<&mut Tailer> {
         self.tailer.as_mut().filter(|_| !self.control.is_stopped())
     }
+
+    fn tell_pauses(&mut self) {
+        if let Some(tailer) = &mut self.tailer
+            && let Some(reporter) = &self.reporter
+        {
+            for pause in tailer.take_pauses() {
+                pause.tell(reporter);
+            }
+        }
+    }
+}
+
+impl Drop for Files {
+    /// A close drops the sources after their last commit, and before it tells the client's end.
+    fn drop(&mut self) {
+        if let Some(tailer) = &mut self.tailer {
+            tailer.stop();
+        }
+        self.tell_pauses();
+    }
 }
 
 impl RecordSource for Files {
+    fn set_end_reporter(&mut self, reporter: EndReporter) {
+        self.reporter = Some(reporter);
+    }
+
     fn begin(&mut self, slot: &Slot, clock: Clock) {
         (self.slot, self.clock) = (Some((SourcesDir::of(slot), slot.instance())), clock);
     }
@@ -286,6 +317,7 @@ impl RecordSource for Files {
         if let Some(tailer) = self.running() {
             tailer.maintain(now);
         }
+        self.tell_pauses();
     }
 
     fn set_admission(&mut self, admission: Admission) {

@@ -14,6 +14,12 @@ pub(crate) enum Notice {
         offset: u64,
         bytes: u64,
     },
+    /// A container's log that was read to its known end is gone, and may have grown before.
+    Vanished,
+    /// The directory has changed while it was unobserved.
+    Unobserved {
+        seconds: u64,
+    },
     /// A matched file of this size is gone, and could not be read while it existed.
     NeverRead {
         bytes: u64,
@@ -60,6 +66,15 @@ impl fmt::Display for Notice {
                      rotated files longer, or name their directory with --archives",
                 )
             }
+            Self::Vanished => f.write_str(
+                "deleted while the sidecar did not have it open; its known lines were read, but it \
+                 may have had more",
+            ),
+            Self::Unobserved { seconds } => write!(
+                f,
+                "changed while the sidecar could not watch it for {seconds} s; files that came and \
+                 went in that time were not read"
+            ),
             Self::NeverRead { bytes } => {
                 write!(f, "lost {bytes} bytes: the file was removed before it could be read")
             }

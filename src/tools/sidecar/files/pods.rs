@@ -2,6 +2,8 @@
 //!
 //! A log can appear before the API server's event for its pod. The lines of an unknown pod
 //! therefore stay in their file for up to [`WAIT_MAX`], once per pod. Other files are not delayed.
+//!
+//! An opt-out is saved with the checkpoints, and applies while the pod is unknown after a restart.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
@@ -56,6 +58,24 @@ impl FilePods {
         let used: HashSet<&PodKey> = self.keys.values().flatten().collect();
         self.waits.retain(|key, _| used.contains(key));
         cache.evict(|key| used.contains(key), now);
+    }
+
+    /// Marks the files of the pods that have opted out, and no others.
+    pub(super) fn save_opt_outs(&self, table: &mut Table, cache: &PodCache) {
+        let key_of = |known: &Generation| self.keys.get(&known.saved.number)?.as_ref();
+        let marked = table.iter().filter(|known| known.is_followed() && known.saved.is_excluded);
+        let saved: HashSet<PodKey> = marked
+            .filter_map(|known| key_of(known).cloned().or_else(|| pod::key(&known.saved.path, &[])))
+            .collect();
+        let has_opted_out =
+            |key: &PodKey| cache.get(key).map_or(saved.contains(key), |pod| pod.is_excluded);
+
+        let present = table.iter().filter(|known| known.is_followed() && known.location.is_some());
+        let outdated = present
+            .filter(|known| key_of(known).is_some_and(has_opted_out) != known.saved.is_excluded);
+        for number in Vec::from_iter(outdated.map(|known| known.saved.number)) {
+            table.update(number, |known| known.saved.is_excluded = !known.saved.is_excluded);
+        }
     }
 
     /// Looks up the pod of generation `number`, which is about to be read.

@@ -21,6 +21,7 @@ use crate::tools::sidecar::files::fingerprint::{Head, Mark};
 use crate::tools::sidecar::files::listing::{ListedFile, Listing, Target};
 use crate::tools::sidecar::files::names::Style;
 use crate::tools::sidecar::files::notice::Notice;
+use crate::tools::sidecar::files::parse::pod;
 use crate::tools::sidecar::files::rules::Rule;
 use crate::tools::sidecar::files::table::{Generation, Table};
 use crate::tools::sidecar::files::{Now, SECOND, names};
@@ -680,7 +681,11 @@ impl<'a> Pass<'a> {
             State::Drained => {
                 return self.table.update(number, |known| known.complete(self.now.wall));
             }
+            _ if known.saved.is_excluded => {}
             _ if known.is_truncated && bytes == 0 => self.notify(path, Notice::Truncated),
+            // Every upgrade deletes the previous sidecar's log while no sidecar runs.
+            _ if bytes == 0 && pod::is_of_logdrive(path) => {}
+            _ if bytes == 0 && pod::is_container_path(path) => self.notify(path, Notice::Vanished),
             _ => self.notify(path, Notice::Lost { offset, bytes }),
         }
         self.table.update(number, |known| {

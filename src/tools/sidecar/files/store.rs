@@ -14,7 +14,7 @@ use crate::primitives::ids::InstanceId;
 use crate::sys::fs::file;
 use crate::sys::fs::lock::SlotLock;
 use crate::tools::sidecar::files::checkpoint;
-use crate::tools::sidecar::files::checkpoint::{Checkpoint, Decoded};
+use crate::tools::sidecar::files::checkpoint::{Checkpoint, Decoded, ReadTime};
 use crate::tools::sidecar::files::table::Table;
 
 const FILE_NAME: &str = "files";
@@ -38,6 +38,7 @@ struct Entries {
     file: File,
     length: u64,
     next_number: u32,
+    read_time: ReadTime,
     /// The offset and length of each entry, by checkpoint number.
     used: HashMap<u32, (u64, usize)>,
     /// The offsets of free entries, by length.
@@ -74,7 +75,7 @@ impl Store {
     pub(crate) fn save(&mut self, table: &mut Table, sync: bool) -> io::Result<()> {
         let changed = table.take_changed();
         let Some(mut entries) = self.file.take() else { return self.rewrite(table) };
-        entries.write_header(self.instance, table.next_number())?;
+        entries.write_header(self.instance, table)?;
         let mut globs = Vec::new();
         for number in changed {
             match table.checkpoint(number) {
@@ -120,12 +121,13 @@ impl Store {
             )?,
             length: checkpoint::HEADER_BYTES as u64,
             next_number: 0,
+            read_time: ReadTime::default(),
             used: HashMap::new(),
             free: HashMap::new(),
             is_synced: false,
             has_new: false,
         };
-        entries.write_header(self.instance, table.next_number())?;
+        entries.write_header(self.instance, table)?;
         table.checkpoints().try_for_each(|checkpoint| entries.write(&checkpoint))?;
         entries.sync(self.is_durable)?;
         fs::rename(&path, self.dir.join(FILE_NAME))?;
@@ -138,11 +140,16 @@ impl Store {
 }
 
 impl Entries {
-    fn write_header(&mut self, instance: InstanceId, next_number: u32) -> io::Result<()> {
-        if std::mem::replace(&mut self.next_number, next_number) == next_number {
+    fn write_header(&mut self, instance: InstanceId, table: &Table) -> io::Result<()> {
+        if self.next_number == table.next_number() && self.read_time == table.read_time {
             return Ok(());
         }
-        self.write_at(&checkpoint::encode_header(instance, next_number), 0)
+        self.next_number = table.next_number();
+        self.read_time = table.read_time;
+
+        let mut header = checkpoint::encode_header(instance, self.next_number);
+        self.read_time.encode_into(&mut header);
+        self.write_at(&header, 0)
     }
 
     fn write(&mut self, checkpoint: &Checkpoint) -> io::Result<()> {

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use glob::Pattern;
 
 use crate::primitives::ids::Moment;
-use crate::tools::sidecar::files::checkpoint::{Checkpoint, Decoded, State};
+use crate::tools::sidecar::files::checkpoint::{Checkpoint, Decoded, ReadTime, State};
 use crate::tools::sidecar::files::fingerprint::{Head, Mark};
 use crate::tools::sidecar::files::globs;
 use crate::tools::sidecar::files::rules::Rule;
@@ -100,6 +100,7 @@ impl Generation {
 
 #[derive(Debug, Default)]
 pub(crate) struct Table {
+    pub(crate) read_time: ReadTime,
     generations: BTreeMap<u32, Box<Generation>>,
     by_path: HashMap<Arc<Path>, Vec<u32>>,
     /// Every glob that was ever scanned, with a checkpoint that stores the time of its last scan.
@@ -121,6 +122,10 @@ impl Table {
                 table.set_scanned(&pattern, saved.since);
             }
         }
+
+        let scanned_at = table.last_scan();
+        let estimate = ReadTime { read_until: scanned_at, listed_at: scanned_at, pause: None };
+        table.read_time = decoded.read_time.unwrap_or(estimate);
         table
     }
 

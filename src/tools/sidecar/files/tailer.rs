@@ -16,7 +16,9 @@ use crate::sys::fs::file_id::FileId;
 use crate::tools::sidecar::files::checkpoint::Stamp;
 use crate::tools::sidecar::files::contents::{DiskContents, Inspector};
 use crate::tools::sidecar::files::control::{Control, Finish};
+use crate::tools::sidecar::files::coverage::Coverage;
 use crate::tools::sidecar::files::fingerprint::Mark;
+use crate::tools::sidecar::files::goals::Goals;
 use crate::tools::sidecar::files::listing::{ListedFile, Listing};
 use crate::tools::sidecar::files::notice::{Notice, unreadable};
 use crate::tools::sidecar::files::parse::emitter::Sink;
@@ -28,7 +30,9 @@ use crate::tools::sidecar::files::rules::Rule;
 use crate::tools::sidecar::files::store::Store;
 use crate::tools::sidecar::files::table::{Generation, Table};
 use crate::tools::sidecar::files::watch::Watcher;
-use crate::tools::sidecar::files::{Now, listing, names, retire, rules, start};
+use crate::tools::sidecar::files::{Now, SECOND, listing, names, retire, rules, start, unseen};
+use crate::tools::sidecar::kubernetes::PodMetadata;
+use crate::tools::sidecar::pause::Pause;
 
 /// How often files that were written within `BUSY_TIME` are polled.
 const BUSY_INTERVAL: Duration = Duration::from_millis(20);
@@ -68,9 +72,9 @@ pub(crate) struct Tailer {
     /// The checkpoint numbers of the files that have added records to the batcher's current slice.
     /// Their read positions are committed with it.
     advanced: BTreeSet<u32>,
-    /// For each file by checkpoint number, the offset that must be committed before the shutdown is
-    /// complete. Entries are removed when they are reached. `None` until the scan at shutdown.
-    goals: Option<BTreeMap<u32, u64>>,
+    /// What must be committed before the shutdown is complete. `None` until the scan at shutdown.
+    goals: Option<Goals>,
+    coverage: Coverage,
     store_problem: Option<String>,
     /// The generations whose last read failed, with the reason.
     read_failures: BTreeMap<u32, String>,
@@ -131,6 +135,7 @@ impl Tailer {
         let (watch, polled_at, tick_at) = (Watcher::new(), Moment(0), Moment(0));
         Self {
             control,
+            coverage: Coverage::resume(table.read_time),
             table,
             store,
             reader,
@@ -154,6 +159,7 @@ impl Tailer {
     /// Handles commands, scans and polls, but reads no records. It runs even while the spool is
     /// full.
     pub(crate) fn maintain(&mut self, now: Now) {
+        self.coverage.set_time(now.wall);
         let has_new_rules = self.control.take_rules().map(|rules| self.set_rules(rules)).is_some();
         if let Some(finish) = self.control.take_finish() {
             (self.reader.finish, self.scans.last, self.goals) = (Some(finish), None, None);
@@ -182,14 +188,25 @@ impl Tailer {
             self.tick(now);
         }
         if let Some(goals) = &mut self.goals {
-            goals.retain(|number, goal| {
-                self.table.get(*number).is_some_and(|known| {
-                    known.saved.committed.offset < *goal
-                        && (known.is_followed() || !known.is_committed())
-                })
-            });
-            self.control.update(|status| status.is_finished = goals.is_empty());
+            let is_finished = goals.check(&self.table);
+            self.control.update(|status| status.is_finished = is_finished);
         }
+    }
+
+    /// States a pause if this run leaves lines unread, or leaves a node that has not been drained.
+    pub(crate) fn stop(&mut self) {
+        if self.control.take_missed() {
+            self.coverage.on_missed();
+        }
+        self.coverage.stop(&self.table, self.problem().is_some());
+        if self.control.pods.has_running_service() {
+            self.coverage.await_next_run();
+        }
+    }
+
+    /// Returns the pauses that were stated or withdrawn since the last call.
+    pub(crate) fn take_pauses(&mut self) -> Vec<Pause> {
+        self.coverage.take_untold()
     }
 
     /// Stops reading the files of `streams`, and resumes the others.
@@ -262,8 +279,15 @@ impl Tailer {
             Lookup::NoPod => None,
             Lookup::Found(pod) => Some(pod),
             Lookup::Pending if may_wait => return ReadResult::Deferred,
+            Lookup::Pending | Lookup::Missing if known.saved.is_excluded => {
+                Some(Arc::new(PodMetadata::excluded()))
+            }
             Lookup::Pending | Lookup::Missing => self.control.pods.fallback(),
         };
+        let is_excluded = pod.as_ref().is_some_and(|pod| pod.is_excluded);
+        if is_excluded != known.saved.is_excluded {
+            self.table.update(known.saved.number, |known| known.saved.is_excluded = is_excluded);
+        }
         if pod.as_ref().is_some_and(|pod| pod.is_truncated) {
             self.control.notify(&known.saved.path, &Notice::TooMuchMetadata);
         }
@@ -289,12 +313,13 @@ impl Tailer {
         match turn {
             ReadResult::More => self.queue.push(number),
             ReadResult::End => {
+                let Some(known) = self.table.get(number) else { return };
+                self.coverage.on_end_of_file(known);
                 // What is left is an unterminated line, which the next run completes.
                 if self.reader.finish == Some(Finish::CompleteLines)
-                    && let Some(goal) = self.goals.as_mut().and_then(|goals| goals.get_mut(&number))
+                    && let Some(goals) = &mut self.goals
                 {
-                    *goal =
-                        self.table.get(number).map_or(0, |known| known.cursor.offset).min(*goal);
+                    goals.stop_at_cursor(known);
                 }
             }
             ReadResult::Deferred => self.queue.defer(number, now.moment),
@@ -344,6 +369,8 @@ impl Tailer {
         outcome.notices.iter().for_each(|(path, notice)| self.control.notify(path, notice));
         failures.extend(self.open_and_queue());
         self.pods.update(&self.table, &self.control.pods, now.moment);
+        self.pods.save_opt_outs(&mut self.table, &self.control.pods);
+        self.cover(&listing, !outcome.is_pending, now);
         self.report(&listing, |id| failures.get(&id));
         self.track_never_read(&listing, &failures);
         self.scans.pause =
@@ -386,9 +413,23 @@ impl Tailer {
             let readable = self.table.iter().filter(|known| {
                 known.location.is_some() && !failures.contains_key(&known.saved.id)
             });
-            self.goals =
-                Some(readable.map(|known| (known.saved.number, known.saved.end.offset)).collect());
+            self.goals = Some(Goals::of(readable));
         }
+    }
+
+    /// Passes a scan to `coverage`, and reports if files may have come and gone before it.
+    fn cover(&mut self, listing: &Listing, is_conclusive: bool, now: Now) {
+        // What is written after the scan at shutdown belongs to the next run.
+        if self.rules.is_empty() || self.goals.is_some() {
+            return;
+        }
+        if let Some(since) = self.coverage.on_listed(listing.unreadable.is_empty())
+            && let Some(dir) = unseen::find(listing, &self.rules, &self.table, since..now.wall)
+        {
+            let seconds = now.wall.saturating_sub(since).div_ceil(SECOND);
+            self.control.notify(dir, &Notice::Unobserved { seconds });
+        }
+        self.coverage.on_scanned(&self.table, is_conclusive, now);
     }
 
     /// Lists the directories, and the open files that are in none of them.
@@ -558,6 +599,10 @@ impl Tailer {
         if deleted.has_abandoned || self.scans.copies.iter().any(has_changed) {
             self.scans.request(now);
         }
+        if self.control.take_missed() {
+            self.coverage.on_missed();
+        }
+        self.coverage.update(&self.table, self.problem().is_some(), now);
         self.save(false);
         let (mut unread, mut behind) = (Unread::default(), Vec::new());
         for known in self.table.iter().filter(|known| known.is_followed()) {
@@ -586,6 +631,7 @@ impl Tailer {
     }
 
     fn save(&mut self, sync: bool) {
+        self.table.read_time = self.coverage.saved();
         self.store_problem = self.store.save(&mut self.table, sync).err().map(|error| {
             let text = format!("cannot save file checkpoints: {error}; reading is paused");
             self.control.warn(self.store.dir(), &text);

@@ -10,7 +10,7 @@ use std::{env, io};
 use http_body_util::BodyExt;
 use hyper::body::Incoming;
 use hyper::client::conn::http1;
-use hyper::header::{ACCEPT, AUTHORIZATION, HOST, HeaderValue, USER_AGENT};
+use hyper::header::{ACCEPT, AUTHORIZATION, HOST, HeaderValue, RETRY_AFTER, USER_AGENT};
 use hyper::{Request, StatusCode};
 use hyper_util::rt::TokioIo;
 use rustls::pki_types::ServerName;
@@ -52,8 +52,8 @@ pub(super) enum ApiError {
     Request(#[from] hyper::http::Error),
     #[error("the request timed out")]
     Timeout(#[from] Elapsed),
-    #[error("status {0}{advice}", advice = advice(*.0))]
-    Status(StatusCode),
+    #[error("status {code}{advice}", advice = advice(*.code))]
+    Status { code: StatusCode, retry_after: Duration },
     #[error("invalid response: {0}")]
     Json(#[from] serde_json::Error),
     #[error("the response exceeds {DOCUMENT_BYTES_MAX} bytes")]
@@ -87,7 +87,13 @@ pub(super) enum Event {
     Modified(Object),
     Deleted(Object),
     Bookmark(Object),
-    Error { code: u16 },
+    Error { code: u16, details: Option<Details> },
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub(super) struct Details {
+    pub(super) retry_after_seconds: u64,
 }
 
 pub(super) struct ApiServer {
@@ -119,9 +125,10 @@ impl ApiServer {
         Ok(())
     }
 
-    pub(super) async fn list(&self) -> Result<List, ApiError> {
-        // Version 0 is served from the server's cache. Without it, etcd may scan all pods.
-        let response = self.get("resourceVersion=0", "PartialObjectMetadataList").await?;
+    /// Lists a state that is not older than the resource `version`, or the newest if that is empty.
+    pub(super) async fn list(&self, version: &str) -> Result<List, ApiError> {
+        let query = format!("resourceVersion={version}");
+        let response = self.get(&query, "PartialObjectMetadataList").await?;
         timeout(RESPONSE_TIMEOUT, response.into_list()).await?
     }
 
@@ -147,7 +154,10 @@ impl ApiServer {
         task.spawn(connection);
         let response = timeout(RESPONSE_TIMEOUT, sender.send_request(request)).await??;
         if response.status() != StatusCode::OK {
-            return Err(ApiError::Status(response.status()));
+            let header = response.headers().get(RETRY_AFTER);
+            let seconds = header.and_then(|value| value.to_str().ok()?.parse().ok());
+            let retry_after = Duration::from_secs(seconds.unwrap_or(0));
+            return Err(ApiError::Status { code: response.status(), retry_after });
         }
         Ok(Response { body: response.into_body(), buffer: Vec::new(), _connection: task })
     }

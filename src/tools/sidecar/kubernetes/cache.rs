@@ -25,6 +25,8 @@ pub(crate) struct PodCache {
 struct State {
     fallback: Option<Arc<PodMetadata>>,
     pods: HashMap<PodKey, Entry>,
+    /// The resource version that `pods` has reached. It outlasts a watcher.
+    version: Option<String>,
     is_watching: bool,
 }
 
@@ -65,6 +67,13 @@ impl PodCache {
         }
     }
 
+    /// Returns whether some pod is sure to go on logging.
+    pub(crate) fn has_running_service(&self) -> bool {
+        let state = self.state.lock();
+        let mut present = state.pods.values().filter(|entry| !entry.is_deleted);
+        present.any(|entry| entry.metadata.is_running_service && !entry.metadata.is_excluded)
+    }
+
     /// Prepares for a new list, which inserts the pods that still exist.
     pub(super) fn mark_all_deleted(&self) {
         for entry in self.state.lock().pods.values_mut() {
@@ -79,6 +88,15 @@ impl PodCache {
             entry.unused_since = (entry.is_deleted && !has_files(key)).then_some(since);
             entry.unused_since.is_none_or(|since| now.since(since) < UNUSED_TIME)
         });
+    }
+
+    pub(super) fn version(&self) -> String {
+        // Version 0 is served from the server's cache. Without it, etcd may scan all pods.
+        self.state.lock().version.clone().unwrap_or_else(|| "0".to_owned())
+    }
+
+    pub(super) fn set_version(&self, version: String) {
+        self.state.lock().version = Some(version);
     }
 
     /// Asks the watcher to list the pods again.

@@ -23,6 +23,10 @@ pub(crate) struct KubernetesFlags {
     /// Also add this annotation of a pod. May be repeated
     #[arg(long, value_name = "KEY", help_heading = HEADING)]
     kubernetes_annotation: Vec<String>,
+    /// Name each pod's service by OpenTelemetry's rules, in the attributes service.name,
+    /// service.namespace and service.version
+    #[arg(long, help_heading = HEADING)]
+    kubernetes_service_names: bool,
     /// Directory with the files token and ca.crt [default: that of the pod's service account]
     #[arg(long, value_name = "DIR", help_heading = HEADING)]
     kubernetes_credentials: Option<PathBuf>,
@@ -35,6 +39,7 @@ impl KubernetesFlags {
         let mut merged = section.unwrap_or_default();
         merged.node = self.kubernetes_node.clone().or(merged.node);
         merged.annotations.extend_from_slice(&self.kubernetes_annotation);
+        merged.service_names |= self.kubernetes_service_names;
         merged.credentials = self.kubernetes_credentials.clone().or(merged.credentials);
         (has_section || merged != Kubernetes::default()).then_some(merged)
     }
@@ -47,6 +52,8 @@ pub(crate) struct Kubernetes {
     node: Option<String>,
     #[serde(default)]
     pub(super) annotations: Vec<String>,
+    #[serde(default)]
+    pub(super) service_names: bool,
     credentials: Option<PathBuf>,
 }
 

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use serde::Deserialize;
 
 use super::Kubernetes;
+use crate::primitives::names::SERVICE_NAME;
 
 /// The annotation by which a pod opts out.
 const EXCLUDE: &str = "logdrive.io/exclude";
@@ -12,6 +13,12 @@ const EXCLUDE: &str = "logdrive.io/exclude";
 const MIRROR: &str = "kubernetes.io/config.mirror";
 /// The label with the suffix that a Deployment gives to the name of a ReplicaSet.
 const TEMPLATE_HASH: &str = "pod-template-hash";
+/// The digits of the scheduled time, in minutes, that a CronJob appends to the name of a Job.
+const SCHEDULE_DIGITS: usize = 8;
+/// The prefix of the annotations that set OpenTelemetry's resource attributes.
+const RESOURCE_PREFIX: &str = "resource.opentelemetry.io/";
+/// The kinds of owner that give a service its name.
+const WORKLOADS: [&str; 4] = ["ReplicaSet", "StatefulSet", "DaemonSet", "Job"];
 /// The limits on what a pod adds to each record, so that no store rejects the record for it.
 const ATTRIBUTES_MAX: usize = 64;
 const ATTRIBUTE_BYTES_MAX: usize = 8 << 10;
@@ -35,6 +42,7 @@ pub(super) struct ObjectMeta {
     namespace: String,
     name: String,
     uid: String,
+    deletion_timestamp: Option<String>,
     labels: BTreeMap<String, String>,
     annotations: BTreeMap<String, String>,
     owner_references: Vec<Owner>,
@@ -63,6 +71,43 @@ impl ObjectMeta {
         let owner = self.owner().filter(|owner| owner.kind == "ReplicaSet")?;
         owner.name.strip_suffix(self.labels.get(TEMPLATE_HASH)?)?.strip_suffix('-')
     }
+
+    /// Derived from the Job's name, for the same reason.
+    fn cron_job(&self) -> Option<&str> {
+        let owner = self.owner().filter(|owner| owner.kind == "Job")?;
+        let (name, time) = owner.name.rsplit_once('-')?;
+        // A Job that is named after a date, such as `backup-20270101`, has no CronJob.
+        let is_time = time.len() == SCHEDULE_DIGITS
+            && time.bytes().all(|byte| byte.is_ascii_digit())
+            && !time.starts_with("20");
+        is_time.then_some(name)
+    }
+
+    fn label(&self, key: &str) -> Option<&str> {
+        self.labels.get(key).map(String::as_str).filter(|value| !value.is_empty())
+    }
+
+    /// Follows OpenTelemetry's "Specify resource attributes using Kubernetes annotations".
+    fn service(&self) -> impl Iterator<Item = (&str, &str)> {
+        let workload = self.owner().filter(|owner| WORKLOADS.contains(&owner.kind.as_str()));
+        let name = self
+            .label("app.kubernetes.io/instance")
+            .or(self.label("app.kubernetes.io/name"))
+            .or(self.deployment())
+            .or(self.cron_job())
+            .unwrap_or(workload.map_or(&self.name, |owner| &owner.name));
+        let defaults = [
+            (SERVICE_NAME, Some(name)),
+            ("service.namespace", Some(self.namespace.as_str())),
+            ("service.version", self.label("app.kubernetes.io/version")),
+        ];
+
+        defaults.into_iter().filter_map(|(attribute, default)| {
+            let annotation = self.annotations.get(&format!("{RESOURCE_PREFIX}{attribute}"));
+            let chosen = annotation.map(String::as_str).filter(|value| !value.is_empty());
+            Some((attribute, chosen.or(default)?))
+        })
+    }
 }
 
 /// What the file source needs to know about a pod.
@@ -70,6 +115,8 @@ impl ObjectMeta {
 pub(crate) struct PodMetadata {
     pub(crate) attributes: Vec<(String, String)>,
     pub(crate) is_excluded: bool,
+    /// Whether it never finishes by itself, and a drain of the node would have deleted it.
+    pub(super) is_running_service: bool,
     /// Whether attributes were left out because of the limits.
     pub(crate) is_truncated: bool,
 }
@@ -80,15 +127,30 @@ impl PodMetadata {
         Self { attributes: vec![("node".to_owned(), node.to_owned())], ..Self::default() }
     }
 
+    /// Stands for a pod of which only its opt-out is known.
+    pub(crate) fn excluded() -> Self {
+        Self { is_excluded: true, ..Self::default() }
+    }
+
     pub(super) fn new(pod: &ObjectMeta, config: &Kubernetes) -> Self {
         let mut metadata = Self::of_node(config.node());
         metadata.is_excluded =
             pod.annotations.get(EXCLUDE).is_some_and(|value| value.eq_ignore_ascii_case("true"));
         if let Some(Owner { kind, name, .. }) = pod.owner() {
+            metadata.is_running_service = matches!(kind.as_str(), "ReplicaSet" | "StatefulSet")
+                && pod.deletion_timestamp.is_none();
             metadata.add("pod_owner".to_owned(), &format!("{kind}/{name}"));
         }
         if let Some(name) = pod.deployment() {
             metadata.add("deployment".to_owned(), name);
+        }
+        if let Some(name) = pod.cron_job() {
+            metadata.add("cronjob".to_owned(), name);
+        }
+        if config.service_names {
+            for (name, value) in pod.service() {
+                metadata.add(name.to_owned(), value);
+            }
         }
         for (key, value) in &pod.labels {
             metadata.add(attribute_name("pod_labels", key), value);

@@ -1,10 +1,12 @@
 //! Keeps the cache current: lists the node's pods, and then watches them.
 //!
-//! A watch that ends or loses its connection resumes at its last resource version. After any other
-//! failure, such as 410 Gone, the pods are listed again. A connection can also die silently. That
-//! shows as a watch without bookmarks, or earlier as the log of an unknown pod.
+//! A watch that ends, is throttled or loses its connection resumes at its last resource version.
+//! After any other failure, such as 410 Gone, the pods are listed again, at that version or a later
+//! one: a server with a stale cache could otherwise undo an opt-out. A connection can also die
+//! silently. That shows as a watch without bookmarks, or earlier as the log of an unknown pod.
 
 use std::error::Error;
+use std::mem;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -22,6 +24,7 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(75);
 /// The pause between two attempts, to which a random backoff is added.
 const PAUSE_MIN: Duration = Duration::from_millis(250);
 const BACKOFF_MAX: Duration = Duration::from_secs(15);
+const RETRY_AFTER_MAX: Duration = Duration::from_secs(300);
 
 /// Watches in a thread of its own until it is dropped.
 pub(crate) struct PodWatcher {
@@ -37,7 +40,14 @@ impl PodWatcher {
             .thread_name("logdrive-pods")
             .enable_all()
             .build()?;
-        let task = Task { server, config: config.clone(), cache, version: None, failure: None };
+        let task = Task {
+            server,
+            config: config.clone(),
+            cache,
+            needs_list: true,
+            retry_after: Duration::ZERO,
+            failure: None,
+        };
         runtime.spawn(task.run());
         Ok(Self { config: config.clone(), runtime: Some(runtime) })
     }
@@ -60,8 +70,9 @@ struct Task {
     server: ApiServer,
     config: Kubernetes,
     cache: Arc<PodCache>,
-    /// The resource version that the cache has reached. `None` if a list is needed.
-    version: Option<String>,
+    needs_list: bool,
+    /// The delay that the last response has asked for.
+    retry_after: Duration,
     /// The failure that was last logged, until a watch starts.
     failure: Option<String>,
 }
@@ -77,7 +88,7 @@ impl Task {
             let listed = self.list_if_needed().await;
             let attempt = async {
                 let result = match listed {
-                    Ok(version) => self.watch(&version).await,
+                    Ok(()) => self.watch().await,
                     Err(error) => Err(error),
                 };
                 if let Err(error) = result {
@@ -92,28 +103,38 @@ impl Task {
             tokio::select! {
                 biased;
                 () = attempt => {}
-                () = cache.refresh_requested() => self.version = None,
+                () = cache.refresh_requested() => self.needs_list = true,
             }
-            sleep(PAUSE_MIN).await;
+            // A refresh does not shorten this.
+            sleep(mem::take(&mut self.retry_after).max(PAUSE_MIN)).await;
         }
     }
 
-    /// Returns the resource version from which to watch.
-    async fn list_if_needed(&mut self) -> Result<String, ApiError> {
-        if let Some(version) = &self.version {
-            return Ok(version.clone());
+    async fn list_if_needed(&mut self) -> Result<(), ApiError> {
+        if !self.needs_list {
+            return Ok(());
         }
-        let list = self.server.list().await?;
+        let listed = self.server.list(&self.cache.version()).await;
+        // The version has expired, or the server has not reached it, as after a restore of etcd.
+        if let Err(ApiError::Status {
+            code: StatusCode::GONE | StatusCode::GATEWAY_TIMEOUT, ..
+        }) = listed
+        {
+            self.cache.set_version(String::new());
+        }
+        let list = listed?;
+
         self.cache.mark_all_deleted();
         for pod in list.items.iter().flatten() {
             self.store(pod, false);
         }
-        self.version = Some(list.metadata.resource_version.clone());
-        Ok(list.metadata.resource_version)
+        self.cache.set_version(list.metadata.resource_version);
+        self.needs_list = false;
+        Ok(())
     }
 
-    async fn watch(&mut self, version: &str) -> Result<(), ApiError> {
-        let mut response = self.server.watch(version).await?;
+    async fn watch(&mut self) -> Result<(), ApiError> {
+        let mut response = self.server.watch(&self.cache.version()).await?;
         if !self.cache.is_watching() {
             service::info(&format!("watching the pods of node {}", self.config.node()));
         }
@@ -134,12 +155,13 @@ impl Task {
                 pod
             }
             Event::Bookmark(object) => object,
-            Event::Error { code } => {
-                let status = code.try_into().unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
-                return Err(ApiError::Status(status));
+            Event::Error { code, details } => {
+                let code = code.try_into().unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
+                let seconds = details.unwrap_or_default().retry_after_seconds;
+                return Err(ApiError::Status { code, retry_after: Duration::from_secs(seconds) });
             }
         };
-        self.version = Some(object.metadata.resource_version);
+        self.cache.set_version(object.metadata.resource_version);
         Ok(())
     }
 
@@ -149,11 +171,14 @@ impl Task {
     }
 
     fn fail(&mut self, error: &ApiError) {
-        if !matches!(error, ApiError::Io(_) | ApiError::Http(_) | ApiError::Timeout(_)) {
-            self.version = None;
+        if let ApiError::Status { code, retry_after } = error {
+            self.retry_after = RETRY_AFTER_MAX.min(*retry_after);
+            self.needs_list |= *code != StatusCode::TOO_MANY_REQUESTS;
+        } else if !matches!(error, ApiError::Io(_) | ApiError::Http(_) | ApiError::Timeout(_)) {
+            self.needs_list = true;
         }
         // Resource versions expire in normal operation.
-        if matches!(error, ApiError::Status(StatusCode::GONE)) {
+        if matches!(error, ApiError::Status { code: StatusCode::GONE, .. }) {
             return;
         }
         self.cache.set_watching(false);

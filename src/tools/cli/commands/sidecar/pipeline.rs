@@ -69,6 +69,9 @@ impl Pipeline {
         sockets: Arc<SocketPool>,
     ) -> Result<Self, Box<dyn Error>> {
         let mut config = destination.client.config()?;
+        if let Some(kubernetes) = &destination.kubernetes {
+            config.set_node(kubernetes.node());
+        }
         let settings = config.settings()?;
         let is_durable = settings.spool.sync == SpoolSync::Batch;
         let record_bytes_max = usize::try_from(settings.ring.record_bytes_max)?;
@@ -196,8 +199,10 @@ impl Pipeline {
 
     /// Publishes the state of the sources, and logs delays that no event reports.
     fn check_health(&mut self) {
+        let view = self.view();
+        self.queue.set_failed_source(view.sources.iter().any(|it| it.problem().is_some()));
         if let Some(telemetry) = self.client.telemetry() {
-            telemetry.set_failed_sources(self.view().failed_sources());
+            telemetry.set_failed_sources(view.failed_sources());
         }
         let health = self.client.main_health();
         if health.problems.iter().any(|problem| problem.kind == ProblemKind::Offline) {
@@ -231,10 +236,11 @@ impl Pipeline {
             ));
         }
         let metrics = self.files.metrics();
-        let loss = (metrics.lost_files > 0).then(|| match metrics.lost_bytes {
-            0 => "a file was deleted or damaged, and may have had unread lines".to_owned(),
-            bytes => format!("at least {bytes} bytes were lost before they were read"),
-        });
+        let loss =
+            (metrics.lost_files + metrics.vanished_files > 0).then(|| match metrics.lost_bytes {
+                0 => "a file was deleted or damaged, and may have had unread lines".to_owned(),
+                bytes => format!("at least {bytes} bytes were lost before they were read"),
+            });
         let problem = self.files.problem().or(loss).filter(|_| drains);
         if let Some(problem) = &problem {
             service::error(&format!("cannot drain the files: {problem}"));

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use super::stranded::StrandedSpools;
 use crate::Client;
 use crate::stats::Health;
+use crate::stats::problem::ProblemKind;
 use crate::tools::cli::figures::Figures;
 use crate::tools::cli::metrics::{Kind, Page, Sample};
 use crate::tools::cli::prometheus;
@@ -118,6 +119,11 @@ fn add_kubernetes_metrics(page: &mut Page, views: &[PipelineView]) {
     let help = "Records shipped without their pod's metadata.";
     let unknown = |files: &Control| files.metrics().unknown_pod_records;
     add("kubernetes_unknown_pod_records_total", Kind::Counter, help, unknown);
+
+    if views.iter().any(|one| one.files.pods.is_enabled() && !one.files.pods.is_watching()) {
+        let text = "cannot watch pods, so new pods get no metadata and cannot opt out";
+        page.problems.insert((ProblemKind::Degraded, text.to_owned()));
+    }
 }
 
 fn add_syslog_metrics(page: &mut Page, views: &[PipelineView]) {
@@ -141,6 +147,9 @@ fn add_file_metrics(page: &mut Page, views: &[PipelineView]) {
     add("files_lost_total", Kind::Counter, help, |metrics| metrics.lost_files);
     let help = "Unread bytes that lost files are known to have had.";
     add("files_lost_bytes_total", Kind::Counter, help, |metrics| metrics.lost_bytes);
+    let help = "Times that files were deleted, or may have been, while the sidecar was away.";
+    let missed = |metrics: Metrics| metrics.vanished_files + metrics.unobserved_changes;
+    add("files_possibly_unread_total", Kind::Counter, help, missed);
     let help = "Size of deleted files that are still open.";
     add("files_deleted_bytes", Kind::Gauge, help, |metrics| metrics.deleted_bytes);
     let help = "Records shipped without the configured JSON or timestamp parsing.";

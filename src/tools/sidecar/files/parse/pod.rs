@@ -37,6 +37,11 @@ pub(crate) fn is_container_path(path: &Path) -> bool {
     !of_path(path).is_empty()
 }
 
+/// Returns whether the container has the name that the chart and the examples give to logdrive's.
+pub(crate) fn is_of_logdrive(path: &Path) -> bool {
+    of_path(path).contains(&("container", "logdrive"))
+}
+
 /// Recognizes a container path by its last components, since the directories may be mounted
 /// anywhere.
 fn of_path(path: &Path) -> Vec<Attribute<'_>> {

@@ -6,8 +6,10 @@ use std::path::PathBuf;
 use std::time::SystemTime;
 
 use super::*;
+use crate::tools::sidecar::pause::Pause;
 
 mod model;
+mod pauses;
 mod pod_metadata;
 mod scenarios;
 
@@ -47,6 +49,9 @@ struct Rig {
     /// The timestamps of the records that were read.
     times: Vec<Option<u64>>,
     warnings: String,
+    pauses: Vec<Pause>,
+    /// The node for which a start enables pod metadata.
+    node: Option<&'static str>,
 }
 
 impl Rig {
@@ -65,6 +70,8 @@ impl Rig {
             shipped: Vec::new(),
             times: Vec::new(),
             warnings: String::new(),
+            pauses: Vec::new(),
+            node: None,
         };
         rig.path("any");
         rig
@@ -117,6 +124,7 @@ impl Rig {
         assert!(!decoded.is_damaged);
         let logs = self.dir.path().join("logs");
         self.control = Arc::default();
+        self.control.pods.set_node(self.node);
         self.control.set_rules(rules_of(&self.section.replace('~', logs.to_str().unwrap())));
         let reader = Reader::new(Parser::new(4096), Handles::new(Budget::new(self.files_max)));
         self.tailer = Some(Tailer::new(
@@ -149,6 +157,7 @@ impl Rig {
             tailer.release(&positions);
         }
         tailer.maintain(self.now);
+        self.pauses.extend(tailer.take_pauses());
         self.warnings.extend(self.control.take_warnings().into_iter().map(|line| line + "\n"));
     }
 

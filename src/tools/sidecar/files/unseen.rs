@@ -1,0 +1,68 @@
+//! Decides whether a file may have come and gone while the directories were unobserved.
+//!
+//! An unchanged directory proves that none has. However, every restart of a pod changes the pods'
+//! directory. After a short time, a change therefore counts only if it removed something unknown.
+
+use std::fs::{self, Metadata};
+use std::ops::Range;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::{Duration, UNIX_EPOCH};
+
+use crate::tools::sidecar::files::SECOND;
+use crate::tools::sidecar::files::checkpoint::Stamp;
+use crate::tools::sidecar::files::listing::Listing;
+use crate::tools::sidecar::files::rules::Rule;
+use crate::tools::sidecar::files::table::Table;
+
+/// The longest ordinary restart, which may include the download of an image.
+const RESTART_MAX: u64 = 60 * SECOND;
+/// How long the kubelet may take to remove a pod's directory after its logs.
+const CLEANUP_DELAY_MAX: u64 = 120 * SECOND;
+/// How much older than its directory's modification a new entry can be.
+const CREATION_SLACK: u64 = SECOND / 50;
+
+/// Returns a directory that may have held an unknown file in the time `unobserved`.
+pub(super) fn find<'a>(
+    listing: &'a Listing,
+    rules: &[Arc<Rule>],
+    table: &Table,
+    unobserved: Range<u64>,
+) -> Option<&'a PathBuf> {
+    let is_long = unobserved.end.saturating_sub(unobserved.start) > RESTART_MAX;
+    listing.directories.iter().find(|dir| {
+        let Ok(metadata) = fs::metadata(dir) else { return false };
+        let modified = Stamp::of(&metadata).modified;
+        if modified <= unobserved.start || rules.iter().all(|rule| rule.excludes_directory(dir)) {
+            return false;
+        }
+        is_long
+            || ends_with_removal(dir, &metadata) && !had_known_file(dir, table, unobserved.start)
+    })
+}
+
+/// Returns whether the last change of `dir` created neither it nor one of its entries.
+fn ends_with_removal(dir: &Path, metadata: &Metadata) -> bool {
+    let since = Stamp::of(metadata).modified.saturating_sub(CREATION_SLACK);
+    let created = metadata.created().ok().and_then(|it| it.duration_since(UNIX_EPOCH).ok());
+    if created >= Some(Duration::from_nanos(since)) {
+        return false;
+    }
+
+    let entries = fs::read_dir(dir).into_iter().flatten().flatten();
+    entries.filter_map(|entry| entry.metadata().ok()).all(|entry| changed_at(&entry) < since)
+}
+
+fn changed_at(metadata: &Metadata) -> u64 {
+    let seconds = u64::try_from(metadata.ctime()).unwrap_or(0);
+    seconds.saturating_mul(SECOND).saturating_add(metadata.ctime_nsec() as u64)
+}
+
+/// Returns whether a known file below `dir` has gone since about `time`.
+fn had_known_file(dir: &Path, table: &Table, time: u64) -> bool {
+    let earliest = time.saturating_sub(CLEANUP_DELAY_MAX);
+    let gone = table.iter().filter(|known| known.location.is_none() || known.is_deleted);
+    let mut recent = gone.filter(|known| known.is_followed() || known.saved.since >= earliest);
+    recent.any(|known| known.saved.path.starts_with(dir))
+}
