@@ -38,6 +38,14 @@ groups:
               <= last_over_time(logdrive_files_lost_total[1d] offset 5m)
         annotations:
           summary: "{{ $labels.instance }} could not read a log file to its end"
+      - alert: LogFilesPossiblyUnread
+        expr: |
+          increase(logdrive_files_possibly_unread_total[5m]) > 0
+          or logdrive_files_possibly_unread_total > 0
+            unless logdrive_files_possibly_unread_total
+              <= last_over_time(logdrive_files_possibly_unread_total[1d] offset 5m)
+        annotations:
+          summary: "{{ $labels.instance }} may have missed files while it was away; see its log"
       - alert: LogRecordsRefused
         expr: |
           increase(logdrive_records_refused_total[5m]) > 0
@@ -80,6 +88,11 @@ groups:
         for: 1m
         annotations:
           summary: "{{ $labels.instance }} cannot collect from {{ $labels.source }}"
+      - alert: LogPodsNotWatched
+        expr: logdrive_kubernetes_up == 0
+        for: 5m
+        annotations:
+          summary: "{{ $labels.instance }} cannot watch pods, so new ones get no metadata or opt-out"
       - alert: LogRecordsLate
         expr: logdrive_oldest_record_age_seconds > 300
         for: 5m
@@ -112,7 +125,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot write to its disk"
       - alert: LogFiguresMissing
-        expr: up{job="logdrive"} == 0
+        expr: up{job="logdrive"} == 0 or up{app_kubernetes_io_name="logdrive"} == 0
         for: 10m
         annotations:
           summary: "{{ $labels.instance }} cannot be scraped"
@@ -122,7 +135,7 @@ groups:
         annotations:
           summary: "the log of {{ $labels.name }} lacks records: {{ $labels.reason }}"
       - alert: LogRunSilent
-        expr: logdrive_verify_silent_runs > 0
+        expr: logdrive_verify_silent_runs > 0 or logdrive_verify_still_silent_runs > 0
         for: 5m
         annotations:
           summary: "a run of {{ $labels.name }} fell silent, so its last records may be lost"
@@ -130,3 +143,42 @@ groups:
         expr: time() - logdrive_verify_checked_timestamp_seconds > 1800 or logdrive_verify_damaged_places > 0
         annotations:
           summary: "{{ $labels.instance }} cannot verify the log; see its status page"
+      - alert: LogSidecarPaused
+        expr: logdrive_verify_pauses > 0
+        for: 5m
+        annotations:
+          summary: "{{ $labels.name }} may not have read all lines; the verifier names the hosts"
+      # A process that exits waits for 2 s.
+      - alert: LogReceiversWereDown
+        expr: logdrive_verify_downtime_seconds > 2
+        annotations:
+          summary: "all receivers were down, so a job of that time may have left no trace"
+      # Longer than a receiver's restart in a rolling upgrade.
+      - alert: LogStoreNotRead
+        expr: logdrive_verify_source_up == 0
+        for: 10m
+        annotations:
+          summary: "{{ $labels.source }} does not answer the verifier"
+      - alert: LogTailsUnknown
+        expr: logdrive_verify_unknown_tails > 0
+        for: 2h
+        annotations:
+          summary: "idle and cut-off runs look alike to {{ $labels.instance }}; set watermarks.topic"
+      # The last two rules need an earlier series, and ignore `instance`, which changes with a pod.
+      - alert: LogVerifierAbsent
+        expr: |
+          group by (job, namespace) (last_over_time(logdrive_verify_checked_timestamp_seconds[1d]))
+          unless group by (job, namespace) (logdrive_verify_checked_timestamp_seconds)
+        for: 15m
+        annotations:
+          summary: "the verifier's metrics have vanished"
+      # One name may vanish because its job has ended. For a service that must always run, add a
+      # rule such as absent(logdrive_verify_runs{name="shop"}).
+      - alert: LogRunsAbsent
+        expr: |
+          group by (job, namespace) (last_over_time(logdrive_verify_runs[1d]))
+          and group by (job, namespace) (logdrive_verify_checked_timestamp_seconds)
+          unless group by (job, namespace) (logdrive_verify_runs)
+        for: 15m
+        annotations:
+          summary: "the verifier finds no run at all, so every client may be cut off"

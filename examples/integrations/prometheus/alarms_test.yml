@@ -225,3 +225,118 @@ tests:
               summary: "web1 could not read a log file to its end"
       - eval_time: 33m
         alertname: LogFileLost
+  # A rolling upgrade, with a new verifier pod, and a job that ends.
+  - interval: 1m
+    input_series:
+      - series: 'logdrive_verify_checked_timestamp_seconds{job="logdrive", instance="old"}'
+        values: "0+60x10 stale"
+      - series: 'logdrive_verify_checked_timestamp_seconds{job="logdrive", instance="new"}'
+        values: "_x13 780+60x50"
+      - series: 'logdrive_verify_runs{job="logdrive", instance="old", name="job"}'
+        values: "1x10 stale"
+      - series: 'logdrive_verify_runs{job="logdrive", instance="new", name="sidecar"}'
+        values: "_x13 3x50"
+      - series: 'logdrive_verify_source_up{instance="new", source="r1"}'
+        values: "_x13 0x6 1x40"
+      - series: 'logdrive_verify_pauses{instance="new", name="sidecar"}'
+        values: "_x13 1 1 0x40"
+      - series: 'logdrive_verify_downtime_seconds{instance="new"}'
+        values: "_x13 2x50"
+      - series: 'logdrive_kubernetes_up{instance="node1"}'
+        values: "1x10 0 0 1x50"
+      - series: 'logdrive_files_possibly_unread_total{instance="node1"}'
+        values: "_x12 0x50"
+    promql_expr_test:
+      - expr: count_over_time(ALERTS{alertstate="firing"}[1h])
+        eval_time: 1h
+  - interval: 1m
+    input_series:
+      - series: 'logdrive_verify_silent_runs{instance="logs1", name="shop"}'
+        values: "1x60 0x70"
+      - series: 'logdrive_verify_still_silent_runs{instance="logs1", name="shop"}'
+        values: "0x60 1x70"
+      - series: 'logdrive_verify_pauses{instance="logs1", name="sidecar"}'
+        values: "1x20"
+      - series: 'logdrive_verify_downtime_seconds{instance="logs1"}'
+        values: "40x20"
+      - series: 'logdrive_verify_source_up{instance="logs1", source="r1"}'
+        values: "0x20"
+      - series: 'logdrive_verify_unknown_tails{instance="logs1"}'
+        values: "3x130"
+      - series: 'logdrive_kubernetes_up{instance="node1"}'
+        values: "0x20"
+      - series: 'logdrive_files_possibly_unread_total{instance="node1"}'
+        values: "_x10 1x20"
+      - series: 'up{instance="node2", app_kubernetes_io_name="logdrive"}'
+        values: "0x20"
+    alert_rule_test:
+      - eval_time: 62m
+        alertname: LogRunSilent
+        exp_alerts:
+          - exp_labels: {instance: logs1, name: shop}
+            exp_annotations:
+              summary: "a run of shop fell silent, so its last records may be lost"
+      - eval_time: 11m
+        alertname: LogSidecarPaused
+        exp_alerts:
+          - exp_labels: {instance: logs1, name: sidecar}
+            exp_annotations:
+              summary: "sidecar may not have read all lines; the verifier names the hosts"
+      - eval_time: 11m
+        alertname: LogReceiversWereDown
+        exp_alerts:
+          - exp_labels: {instance: logs1}
+            exp_annotations:
+              summary: "all receivers were down, so a job of that time may have left no trace"
+      - eval_time: 11m
+        alertname: LogStoreNotRead
+        exp_alerts:
+          - exp_labels: {instance: logs1, source: r1}
+            exp_annotations:
+              summary: "r1 does not answer the verifier"
+      - eval_time: 121m
+        alertname: LogTailsUnknown
+        exp_alerts:
+          - exp_labels: {instance: logs1}
+            exp_annotations:
+              summary: "idle and cut-off runs look alike to logs1; set watermarks.topic"
+      - eval_time: 11m
+        alertname: LogPodsNotWatched
+        exp_alerts:
+          - exp_labels: {instance: node1}
+            exp_annotations:
+              summary: "node1 cannot watch pods, so new ones get no metadata or opt-out"
+      - eval_time: 11m
+        alertname: LogFilesPossiblyUnread
+        exp_alerts:
+          - exp_labels: {instance: node1}
+            exp_annotations:
+              summary: "node1 may have missed files while it was away; see its log"
+      - eval_time: 11m
+        alertname: LogFiguresMissing
+        exp_alerts:
+          - exp_labels: {instance: node2, app_kubernetes_io_name: logdrive}
+            exp_annotations:
+              summary: "node2 cannot be scraped"
+  # All runs vanish, and later the verifier.
+  - interval: 1m
+    input_series:
+      - series: 'logdrive_verify_runs{job="logdrive", name="shop"}'
+        values: "3x10 stale"
+      - series: 'logdrive_verify_checked_timestamp_seconds{job="logdrive"}'
+        values: "0+60x40 stale"
+    alert_rule_test:
+      - eval_time: 30m
+        alertname: LogRunsAbsent
+        exp_alerts:
+          - exp_labels: {job: logdrive}
+            exp_annotations:
+              summary: "the verifier finds no run at all, so every client may be cut off"
+      - eval_time: 30m
+        alertname: LogVerifierAbsent
+      - eval_time: 60m
+        alertname: LogVerifierAbsent
+        exp_alerts:
+          - exp_labels: {job: logdrive}
+            exp_annotations:
+              summary: "the verifier's metrics have vanished"
