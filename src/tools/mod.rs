@@ -4,7 +4,7 @@
 //! * `cli` has the subcommands, and its `main` is the entry point.
 //! * `sidecar` reads files, the journal and sockets into a client.
 //! * `receiver` is the Kafka-compatible server and relay. Its principal type is `Receiver`.
-//! * `consumer` reads Kafka topics.
+//! * `consumer` reads the topics of Kafka and of remote receivers.
 //! * `inspect` searches and verifies what receivers have stored.
 //!
 //! `address`, `connection`, `service` and `stdio` are helpers for all five. This is the highest

@@ -25,6 +25,7 @@ mod monitoring;
 mod periods;
 mod receiver;
 mod relay;
+mod remote;
 mod retention;
 mod search;
 mod server_errors;

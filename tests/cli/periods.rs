@@ -120,6 +120,7 @@ fn a_retired_receiver_is_not_needed_once_the_others_have_deleted_its_time() {
     deliver(&client, 1);
     client.close(wait::TIMEOUT).unwrap();
     assert_eq!(assert_verdict(&dirs, &[], "complete")["instances"][0]["deleted"], 6);
+    assert!(last_line(&dirs, &[]).contains(" since 20"));
     assert_verdict(&dirs, &["--since", "1h"], "complete");
     assert_verdict(&dirs, &["--since", "2h", "--until", "1h"], "empty");
 }

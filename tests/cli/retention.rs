@@ -17,7 +17,11 @@ fn fill<const N: usize>(dir: &Path, topics: [&str; N]) -> [PathBuf; N] {
     for (first, topic) in (0..).step_by(10).zip(topics) {
         assert_eq!(client.produce(topic, &BatchSpec::of(first, 10).batch()).unwrap().0, 0);
     }
-    topics.map(|topic| dir.join(format!("{topic}-0/00000000000000000000.log")))
+    topics.map(|topic| segment_of(dir, topic))
+}
+
+fn segment_of(dir: &Path, topic: &str) -> PathBuf {
+    dir.join(format!("{topic}-0/00000000000000000000.log"))
 }
 
 fn make_old(segment: &Path) {
@@ -30,10 +34,21 @@ fn close(segment: &Path) {
 }
 
 #[test]
+fn retention_in_one_topic_does_not_explain_the_loss_of_another() {
+    check_loss_beside_retention(["audit", "old", "new"], 0);
+}
+
+#[test]
 fn retention_in_one_topic_does_not_explain_a_later_loss_of_another() {
+    check_loss_beside_retention(["old", "audit", "new"], 10);
+}
+
+/// Of the `topics`, `old` expires, and `audit` loses its records from the number `first` on.
+fn check_loss_beside_retention(topics: [&str; 3], first: u64) {
     let env = TestEnv::new();
     let dir = env.receiver_dir(0);
-    let [old, audit, _new] = fill(&dir, ["old", "audit", "new"]);
+    fill(&dir, topics);
+    let [old, audit] = ["old", "audit"].map(|topic| segment_of(&dir, topic));
     make_old(&old);
     close(&old);
     let _receiver = ReceiverProcess::start(&dir, &["--keep", "1d"]);
@@ -45,7 +60,7 @@ fn retention_in_one_topic_does_not_explain_a_later_loss_of_another() {
     fs::remove_file(audit).unwrap();
     let account = verify();
     assert_eq!(account["complete"], false);
-    assert_eq!(account["instances"][0]["gaps"], json!([{"first": 10, "count": 10}]));
+    assert_eq!(account["instances"][0]["gaps"], json!([{"first": first, "count": 10}]));
     assert_eq!(account["instances"][0]["deleted"], 10);
 }
 

@@ -11,7 +11,6 @@ mod kafka;
 mod kubernetes;
 mod producers;
 mod proxy;
-mod several_hosts;
 mod sidecar;
 mod syslog;
 mod tls_producer;

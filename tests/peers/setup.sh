@@ -23,7 +23,6 @@ declare -A system_packages=(
     [java]='openjdk-17-jdk-headless maven'
     [network]='iproute2 nftables procps curl'
     [rsyslog]=rsyslog
-    [sshfs]='sshfs openssh-sftp-server'
 )
 
 peer=${1:?usage: setup.sh NAME}

@@ -2,16 +2,16 @@
 //!
 //! ```text
 //! <dir>/deleted
-//!   before TIME     what was stored before TIME, in Unix milliseconds, may have been deleted
-//!   INSTANCE END    the number after the instance's last deleted record
+//!   before TIME          what was stored before TIME, in Unix milliseconds, may have been deleted
+//!   INSTANCE ITEM ...    FIRST-END for the records from FIRST to below END, or END if FIRST is 0
 //! ```
 //!
-//! The records below `END` have expired, whichever receiver stored them. So no directory is needed
-//! to explain them once it is empty. The number depends on no clock, and tells an instance whose
-//! first records have expired from one whose first records are missing.
+//! The numbers depend on no clock, and tell deleted records from missing ones in other topics. They
+//! include those that a deleted loss report named.
 //!
-//! The deleted records include those that a deleted loss report named. Earlier versions also wrote
-//! items `FIRST-END` and `COUNT<END`, of which the highest `END` applies.
+//! An instance's records are spread over topics and receivers, so its ranges in one directory need
+//! never join. To bound the file, the oldest are replaced by one from 0. Earlier versions also wrote
+//! `COUNT<END`, which is read as `END`.
 
 use std::collections::BTreeMap;
 use std::fs::OpenOptions;
@@ -22,17 +22,20 @@ use std::{fs, io};
 use crate::primitives::ids::InstanceId;
 use crate::storage::segments::open_private;
 use crate::sys::fs::file;
+use std::ops::Range;
 
 const FILE_NAME: &str = "deleted";
 const NEW_FILE_NAME: &str = "deleted.new";
 const TIME_PREFIX: &str = "before ";
 /// The maximum number of instances tracked. The least recently updated one is evicted.
 const INSTANCES_MAX: usize = 100_000;
+/// The maximum number of ranges in the file. Each instance gets an equal share.
+const RANGES_MAX: usize = 2 * INSTANCES_MAX;
 /// The maximum size of the file, as earlier versions wrote it.
 const FILE_BYTES_MAX: usize = 168 * INSTANCES_MAX;
 
-/// For each instance, the number after the last of some records.
-pub(crate) type RecordEnds = BTreeMap<InstanceId, u64>;
+/// Record numbers by instance, in any order. The ranges may overlap.
+pub(crate) type RecordRanges = BTreeMap<InstanceId, Vec<Range<u64>>>;
 
 /// The contents of the file named `deleted` in a receiver's directory.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -40,7 +43,7 @@ pub(crate) struct Deleted {
     /// The time that retention has reached, in Unix milliseconds.
     pub before_ms: Option<i64>,
     /// Least recently updated first.
-    instances: Vec<(InstanceId, u64)>,
+    instances: Vec<(InstanceId, Vec<Range<u64>>)>,
 }
 
 impl Deleted {
@@ -58,32 +61,44 @@ impl Deleted {
         };
         let mut text = String::new();
         file.take(FILE_BYTES_MAX as u64).read_to_string(&mut text)?;
+        Ok(Self::parse(&text))
+    }
+
+    /// Parses the text of the file, and ignores what is invalid.
+    pub(crate) fn parse(text: &str) -> Self {
         let parse = |line: &str| {
             let (instance, items) = line.split_once(' ')?;
-            let ends = items.split(' ').filter_map(|it| it.rsplit(['-', '<']).next()?.parse().ok());
-            Some((InstanceId::parse(instance)?, ends.max()?))
+            Some((InstanceId::parse(instance)?, items.split(' ').filter_map(parse_item).collect()))
         };
-        Ok(Self {
+        Self {
             before_ms: text.lines().find_map(|line| line.strip_prefix(TIME_PREFIX)?.parse().ok()),
             instances: text.lines().filter_map(parse).collect(),
-        })
+        }
     }
 
-    /// Notes that records up to `ends` are about to be deleted.
-    pub(crate) fn add(&mut self, mut ends: RecordEnds) {
-        for (instance, known) in &self.instances {
-            if let Some(end) = ends.get_mut(instance) {
-                *end = (*end).max(*known);
+    /// Notes that `records` are about to be deleted.
+    pub(crate) fn add(&mut self, mut records: RecordRanges) {
+        for (instance, known) in &mut self.instances {
+            if let Some(ranges) = records.get_mut(instance) {
+                ranges.append(known);
             }
         }
-        self.instances.retain(|(instance, _)| !ends.contains_key(instance));
-        self.instances.extend(ends);
+        self.instances.retain(|(instance, _)| !records.contains_key(instance));
+        self.instances.extend(records);
         self.instances.drain(..self.instances.len().saturating_sub(INSTANCES_MAX));
+
+        let share = RANGES_MAX / self.instances.len().max(1);
+        for (_, ranges) in &mut self.instances {
+            join(ranges);
+            if ranges.len() > share {
+                ranges.drain(..ranges.len() - share);
+                ranges[0].start = 0;
+            }
+        }
     }
 
-    /// Returns each instance with the number after its last deleted record.
-    pub(crate) fn instances(&self) -> &[(InstanceId, u64)] {
-        &self.instances
+    pub(crate) fn into_records(self) -> RecordRanges {
+        self.instances.into_iter().collect()
     }
 
     /// Replaces the file atomically and durably. Call it before deleting a segment, or else a
@@ -96,13 +111,37 @@ impl Deleted {
         if let Some(before_ms) = self.before_ms {
             writeln!(out, "{TIME_PREFIX}{before_ms}")?;
         }
-        for (instance, end) in &self.instances {
-            writeln!(out, "{instance} {end}")?;
+        for (instance, ranges) in &self.instances {
+            write!(out, "{instance}")?;
+            for Range { start, end } in ranges {
+                match start {
+                    0 => write!(out, " {end}")?,
+                    _ => write!(out, " {start}-{end}")?,
+                }
+            }
+            writeln!(out)?;
         }
         out.flush()?;
         file.sync_all()?;
         fs::rename(&fresh, Self::path(dir))?;
         fs::File::open(dir)?.sync_all()
+    }
+}
+
+fn parse_item(item: &str) -> Option<Range<u64>> {
+    let range = item.rsplit('<').next()?;
+    let (first, end) = range.split_once('-').unwrap_or(("0", range));
+    Some(first.parse().ok()?..end.parse().ok()?)
+}
+
+/// Sorts `ranges`, and joins those that touch.
+fn join(ranges: &mut Vec<Range<u64>>) {
+    ranges.sort_unstable_by_key(|range| range.start);
+    for range in std::mem::take(ranges) {
+        match ranges.last_mut() {
+            Some(last) if range.start <= last.end => last.end = last.end.max(range.end),
+            Some(_) | None => ranges.push(range),
+        }
     }
 }
 
@@ -118,10 +157,22 @@ mod tests {
         let path = dir.path().join(FILE_NAME);
         fs::write(&path, format!("{one} 7\n{two} 46<23 3 30-33\n")).unwrap();
         let mut deleted = Deleted::read(dir.path()).unwrap();
-        deleted.add([(one, 5)].into());
+        deleted.add([(one, vec![20..30, 5..8, 22..25])].into());
         deleted.before_ms = Some(1_000);
         deleted.write(dir.path()).unwrap();
-        assert_eq!(fs::read_to_string(path).unwrap(), format!("before 1000\n{two} 33\n{one} 7\n"));
+        assert_eq!(
+            fs::read_to_string(path).unwrap(),
+            format!("before 1000\n{two} 23 30-33\n{one} 8 20-30\n")
+        );
         assert_eq!(Deleted::read(dir.path()).unwrap(), deleted);
+    }
+
+    #[test]
+    fn the_oldest_ranges_beyond_the_limit_become_one() {
+        let instance = InstanceId([1; 16]);
+        let ranges = (1..RANGES_MAX as u64 + 3).map(|at| 10 * at..10 * at + 3);
+        let mut deleted = Deleted::default();
+        deleted.add([(instance, ranges.collect())].into());
+        assert_eq!(deleted.into_records()[&instance][..2], [0..33, 40..43]);
     }
 }

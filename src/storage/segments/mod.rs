@@ -18,7 +18,7 @@ mod reader;
 mod segment;
 pub(crate) mod uptime;
 
-pub(crate) use deleted::{Deleted, RecordEnds};
+pub(crate) use deleted::{Deleted, RecordRanges};
 pub use found::{BATCH_BYTES_MAX, Found, StoredBatch};
 pub(crate) use piece::Piece;
 pub(crate) use reader::End;

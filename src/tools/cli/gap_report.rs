@@ -73,7 +73,7 @@ impl<'a> GapReport<'a> {
         let is_partial = match self.stored {
             Stored::Directories(_) => self.omits_topics || timeline.numbers().has_omitted(),
             // The consumer has ruled out the times of which it may lack records.
-            Stored::Topics(_) => false,
+            Stored::Topics(_) | Stored::Receivers(_) => false,
         };
         if is_partial && gaps.as_ref().is_none_or(|gaps| !gaps.is_empty()) {
             // The records may be in batches that the search has skipped.
@@ -159,6 +159,7 @@ impl<'a> GapReport<'a> {
             Stored::Directories(_) => {
                 "with another receiver; run `logdrive verify` with the directories of all receivers"
             }
+            Stored::Receivers(_) => "in another topic or receiver; run `logdrive verify`",
             Stored::Topics(_) => {
                 "in another topic; run `logdrive verify` with the URLs of all topics"
             }

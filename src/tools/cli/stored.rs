@@ -1,53 +1,51 @@
-//! What `cat` and `verify` read: the directories of receivers, or Kafka topics.
+//! What `cat` and `verify` read: the directories of receivers, Kafka topics, or remote receivers.
 
 use std::error::Error;
 use std::path::{Path, PathBuf};
 
 use crate::config::Settings;
 use crate::tools::cli::target::{Defaults, Target};
+use crate::tools::consumer;
 
 const DEFAULTS: Defaults = Defaults { name: "reader", options: "", spool_dir: || None };
 
 pub(crate) enum Stored<'a> {
     Directories(&'a [PathBuf]),
     Topics(Vec<Settings>),
+    Receivers(Vec<Settings>),
 }
 
 impl<'a> Stored<'a> {
     /// # Errors
-    /// When a URL is invalid or not Kafka's, or if there are both URLs and directories.
+    /// When a URL is invalid or cannot be read, or if the arguments are of different kinds.
     pub(crate) fn parse(arguments: &'a [PathBuf]) -> Result<Self, Box<dyn Error>> {
         let urls = Vec::from_iter(arguments.iter().filter_map(|argument| as_url(argument)));
         if urls.is_empty() {
             return Ok(Self::Directories(arguments));
         }
         if urls.len() < arguments.len() {
-            return Err("pass either directories or kafka:// URLs, not both".into());
+            return Err("pass either directories or URLs, not both".into());
         }
-        let mut topics: Vec<Settings> = Vec::new();
+
+        let is_kafka = urls.iter().all(|url| url.starts_with("kafka"));
+        if !is_kafka && !urls.iter().all(|url| url.starts_with("receivers")) {
+            return Err("pass either kafka:// or receivers:// URLs; no others can be read".into());
+        }
+
+        let mut topics = Vec::new();
         for url in urls {
-            if !url.starts_with("kafka") {
-                let advice = "for receivers, pass their directories";
-                return Err(format!("only Kafka can be read by its URL; {advice}").into());
-            }
             let target = Target::new(url.to_owned(), Vec::new());
             let config = target.config_with_destinations(&DEFAULTS, None)?;
-            let settings = config.main_destination().settings()?;
-            let is_same = |other: &Settings| {
-                other.topic == settings.topic && other.target.hosts == settings.target.hosts
-            };
-            if !topics.iter().any(is_same) {
-                topics.push(settings);
-            }
+            consumer::add_distinct(&mut topics, config.main_destination().settings()?);
         }
-        Ok(Self::Topics(topics))
+        Ok(if is_kafka { Self::Topics(topics) } else { Self::Receivers(topics) })
     }
 
-    /// Returns the directories, of which Kafka has none.
+    /// Returns the directories, of which URLs have none.
     pub(crate) fn dirs(&self) -> &'a [PathBuf] {
         match self {
             Self::Directories(dirs) => dirs,
-            Self::Topics(_) => &[],
+            Self::Topics(_) | Self::Receivers(_) => &[],
         }
     }
 }

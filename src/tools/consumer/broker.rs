@@ -53,6 +53,10 @@ impl Broker {
         Ok(broker)
     }
 
+    pub(super) fn offers(&self, api: ApiKey) -> bool {
+        self.apis.iter().any(|range| range.api_key == api.number())
+    }
+
     /// Sends `request` in the highest common version. After an error, the connection is unusable.
     pub(super) fn call(&mut self, request: &Request<'_>) -> Result<Response> {
         let Request { api, versions, encode } = request;

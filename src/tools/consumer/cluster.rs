@@ -1,10 +1,11 @@
-//! The connections to the brokers of one cluster, and their credentials.
+//! The connections to the brokers of one cluster or to receivers, and their credentials.
 
 use std::collections::HashMap;
 use std::net::ToSocketAddrs;
 use std::time::Duration;
 
 use crate::config::{Discovery, Settings};
+use crate::outputs::kafka::wire::ApiKey;
 use crate::outputs::transport::Poller;
 use crate::outputs::transport::host::authority;
 use crate::pipeline::credentials::CredentialReloader;
@@ -13,14 +14,38 @@ use crate::primitives::clock::Clock;
 use crate::tools::connection::{self, Probe};
 use crate::tools::consumer::broker::{Broker, Request, Response};
 use crate::tools::consumer::failure::Failure;
+use std::cell::RefCell;
+use std::fmt;
+use std::net::SocketAddr;
+use std::rc::Rc;
 
 /// The time limit for connecting to one address, unless `request.timeout` is lower.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 const CONNECTIONS_MAX: usize = 256;
 
-/// A host name and port.
-pub(super) type Endpoint = (String, u16);
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(super) struct Endpoint {
+    /// A host name and port.
+    pub name: (String, u16),
+    /// The only address to use, if the host's others may be different servers.
+    pub address: Option<SocketAddr>,
+}
+
+impl Endpoint {
+    pub(super) fn new(host: String, port: u16) -> Self {
+        Self { name: (host, port), address: None }
+    }
+}
+
+impl fmt::Display for Endpoint {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&authority(&self.name.0, self.name.1))
+    }
+}
+
+/// The topics of a receiver share one connection.
+pub(super) type SharedCluster = Rc<RefCell<Cluster>>;
 
 pub(super) struct Cluster {
     settings: Settings,
@@ -61,6 +86,31 @@ impl Cluster {
         }
     }
 
+    pub(super) fn shared(settings: &Settings) -> connection::Result<SharedCluster> {
+        Ok(Rc::new(RefCell::new(Self::new(settings)?)))
+    }
+
+    pub(super) fn request_timeout(&self) -> Duration {
+        self.settings.session.request_timeout
+    }
+
+    pub(super) fn has_proxy(&self) -> bool {
+        self.settings.proxy.address().is_some()
+    }
+
+    /// Returns the hosts of the URL or from discovery, and those on standby.
+    pub(super) fn hosts(&mut self) -> Vec<Endpoint> {
+        self.bootstrap.update();
+        let primary = self.bootstrap.endpoints().into_iter().map(|it| (it.host, it.port));
+        let hosts = primary.chain(self.settings.standby());
+        hosts.map(|(host, port)| Endpoint::new(host, port)).collect()
+    }
+
+    /// Returns whether the server at `endpoint` is connected, and serves `api`.
+    pub(super) fn offers(&self, endpoint: &Endpoint, api: ApiKey) -> bool {
+        self.connections.get(endpoint).is_some_and(|broker| broker.offers(api))
+    }
+
     /// Sends `request` to the broker at `endpoint`.
     pub(super) fn call(
         &mut self,
@@ -68,8 +118,7 @@ impl Cluster {
         request: &Request<'_>,
     ) -> Result<Response, Failure> {
         self.credentials.poll(self.clock.moment());
-        let failed =
-            |cause| Failure::Retriable(format!("{}: {cause}", authority(&endpoint.0, endpoint.1)));
+        let failed = |cause| Failure::Retriable(format!("{endpoint}: {cause}"));
         let mut broker = match self.connections.remove(endpoint) {
             Some(broker) => broker,
             None => self.connect(endpoint).map_err(failed)?,
@@ -89,7 +138,8 @@ impl Cluster {
         request: &Request<'_>,
     ) -> Result<Response, Failure> {
         self.bootstrap.update();
-        let bootstrap = self.bootstrap.endpoints().into_iter().map(|it| (it.host, it.port));
+        let bootstrap =
+            self.bootstrap.endpoints().into_iter().map(|it| Endpoint::new(it.host, it.port));
         let mut endpoints = Vec::from_iter(bootstrap.chain(known));
         endpoints.sort_by_cached_key(|it| (!self.connections.contains_key(it), it.clone()));
         endpoints.dedup();
@@ -106,10 +156,15 @@ impl Cluster {
     fn connect(&mut self, endpoint: &Endpoint) -> connection::Result<Broker> {
         let settings = &self.settings;
         let keyring = self.credentials.keyring().ok_or("there is no token")?;
-        let server = (endpoint.0.as_str(), endpoint.1);
+        let server = (endpoint.name.0.as_str(), endpoint.name.1);
         let timeout = CONNECT_TIMEOUT.min(settings.session.request_timeout);
         let mut causes = Vec::new();
-        for address in settings.proxy.address().as_ref().unwrap_or(endpoint).to_socket_addrs()? {
+        let proxy = settings.proxy.address();
+        let addresses = match endpoint.address {
+            Some(address) => vec![address],
+            None => proxy.as_ref().unwrap_or(&endpoint.name).to_socket_addrs()?.collect(),
+        };
+        for address in addresses {
             match Broker::connect(&Probe { settings, keyring, server, address, timeout }) {
                 Ok(broker) => return Ok(broker),
                 Err(cause) => causes.push(cause.to_string()),

@@ -2,6 +2,7 @@
 //!
 //! Kafka assigns offsets without gaps, so an absent offset proves that retention or compaction has
 //! removed a record. Such a record is taken to be no later than the next batch that remains.
+//! Between two batches of a receiver, it proves damage.
 
 use crate::batch::format::{CONTROL, LENGTH_OVERHEAD_BYTES, LOG_APPEND_TIME};
 use crate::batch::{self, Header, RecordIter};
@@ -9,11 +10,26 @@ use crate::primitives::clock::Clock;
 use crate::storage::inspect::source::SourceFile;
 use crate::storage::segments::Piece;
 use crate::tools::consumer::failure::Failure;
+use crate::tools::consumer::mirror::{Mirrors, Part};
 use crate::tools::inspect::survey;
+use std::ops::Range;
+
+/// Reading stops after this much in consecutive batches that are later than wanted.
+const LATER_BYTES_MAX: u64 = 1 << 20;
+
+/// Offsets that were read before earlier ones, and the state at their end.
+struct ReadAhead {
+    offsets: Range<i64>,
+    mirrors: Mirrors,
+}
 
 pub(super) struct Partition {
     pub source: SourceFile,
     clock: Clock,
+    pub is_of_receiver: bool,
+    /// Batches after this time are not wanted.
+    pub until_ms: i64,
+    later_bytes: u64,
     has_earlier_records: bool,
     is_compacted: bool,
     /// The offset at which reading began.
@@ -22,6 +38,9 @@ pub(super) struct Partition {
     next: i64,
     /// The offset at which reading stops.
     end: i64,
+    /// What follows `next` but was read already, in descending order.
+    ahead: Vec<ReadAhead>,
+    mirrors: Mirrors,
     /// The fetched batches. Their positions are offsets.
     pieces: Vec<Piece>,
     read_bytes: u64,
@@ -41,11 +60,16 @@ impl Partition {
         let mut partition = Self {
             source,
             clock,
+            is_of_receiver: false,
+            until_ms: i64::MAX,
+            later_bytes: 0,
             has_earlier_records: next > earliest,
             is_compacted: false,
             first: next.max(earliest),
             next,
             end: 0,
+            ahead: Vec::new(),
+            mirrors: Mirrors::default(),
             pieces: Vec::new(),
             read_bytes: 0,
             recent_ms: [i64::MIN; 3],
@@ -54,6 +78,25 @@ impl Partition {
         };
         partition.skip_to(earliest);
         partition
+    }
+
+    /// Goes back to an earlier start, as for [`Partition::new`]. No batch is returned twice.
+    pub(super) fn reach_back(&mut self, earliest: i64, wanted: i64) {
+        let next = wanted.saturating_sub(1).max(0);
+        self.has_earlier_records = next.min(self.first) > earliest;
+        if next.max(earliest) >= self.first {
+            return;
+        }
+
+        if self.first < self.next {
+            let mirrors = std::mem::take(&mut self.mirrors);
+            self.ahead.push(ReadAhead { offsets: self.first..self.next, mirrors });
+        }
+        self.removed_until_ms = self.removed_until_ms.max(self.noticed_ms.take());
+        self.recent_ms = [i64::MIN; 3];
+        self.first = next.max(earliest);
+        self.next = next;
+        self.skip_to(earliest);
     }
 
     /// Returns whether it has records before the offset at which reading began.
@@ -93,6 +136,7 @@ impl Partition {
     }
 
     fn notice_removal(&mut self) {
+        self.mirrors = Mirrors::default();
         self.noticed_ms = Some(self.clock.wall_ms());
     }
 
@@ -102,7 +146,11 @@ impl Partition {
     }
 
     pub(super) fn needs_fetch(&self) -> bool {
-        self.pieces.is_empty() && self.next < self.end
+        self.pieces.is_empty() && self.next < self.end && !self.has_stopped_early()
+    }
+
+    pub(super) fn has_stopped_early(&self) -> bool {
+        self.next < self.end && self.later_bytes >= LATER_BYTES_MAX
     }
 
     pub(super) fn take_pieces(&mut self) -> Vec<Piece> {
@@ -152,8 +200,18 @@ impl Partition {
         if end <= self.next {
             return Ok(());
         }
-        let follows_gap = self.skip_to(header.base_offset);
-        self.is_compacted |= is_compacted || follows_gap;
+
+        let follows_gap = header.base_offset > self.next;
+        if !self.is_of_receiver {
+            self.skip_to(header.base_offset);
+            self.is_compacted |= is_compacted || follows_gap;
+        } else if is_compacted || follows_gap {
+            self.pieces.push(Piece::Damaged(header.base_offset.cast_unsigned()));
+        }
+        if self.was_read(&header, body, end) {
+            return Ok(());
+        }
+
         self.next = end;
         self.read_bytes += bytes.len() as u64;
         if checksum.is_err() {
@@ -165,13 +223,52 @@ impl Partition {
             if header.attributes & LOG_APPEND_TIME != 0 {
                 header.max_timestamp = latest_record_ms(&header, body);
             }
-            let position = header.base_offset.cast_unsigned();
-            self.pieces.push(Piece::Batch { position, header, bytes: bytes.to_vec() });
+            self.note_lateness(&header, bytes.len());
+            let mut restored = None;
+            if !is_compacted && !self.is_of_receiver {
+                restored = self.mirrors.restore(&header, body, Part::All);
+            }
+            let (header, bytes) = restored.unwrap_or_else(|| (header, bytes.to_vec()));
+            self.push(header, bytes);
         }
-        if is_compacted {
+        if is_compacted && !self.is_of_receiver {
             self.notice_removal();
         }
         Ok(())
+    }
+
+    fn push(&mut self, header: Header, bytes: Vec<u8>) {
+        let position = header.base_offset.cast_unsigned();
+        self.pieces.push(Piece::Batch { position, header, bytes });
+    }
+
+    /// Returns whether the batch before the offset `end` was read ahead. If so, skips what was.
+    fn was_read(&mut self, header: &Header, body: &[u8], end: i64) -> bool {
+        while let Some(ahead) = self.ahead.pop_if(|ahead| end > ahead.offsets.start) {
+            self.note_time(header);
+            // These records had no numbers when they were read first.
+            if end <= ahead.offsets.end
+                && let Some((header, bytes)) = self.mirrors.restore(header, body, Part::Continued)
+            {
+                self.push(header, bytes);
+                self.ahead.push(ahead);
+                self.next = end;
+                return true;
+            }
+            self.next = self.next.max(ahead.offsets.end);
+            self.mirrors = ahead.mirrors;
+        }
+        end <= self.next
+    }
+
+    fn note_lateness(&mut self, header: &Header, bytes: usize) {
+        // Timestamps from the future must not end the read.
+        let time_ms = header.base_timestamp.min(header.max_timestamp);
+        if time_ms <= self.until_ms {
+            self.later_bytes = 0;
+        } else if time_ms <= self.clock.wall_ms() {
+            self.later_bytes += bytes as u64;
+        }
     }
 
     fn note_time(&mut self, header: &Header) {

@@ -1,4 +1,4 @@
-//! Lists and fetches the partitions of one topic from their leaders.
+//! Lists and fetches the partitions of one topic from their leaders, or from one receiver.
 //!
 //! A failed request is repeated with new metadata for `request.timeout`, which by default outlasts
 //! the election of a leader.
@@ -19,14 +19,14 @@ use crate::storage::inspect::source::{SourceError, SourceFile};
 use crate::storage::segments::Piece;
 use crate::storage::segments::layout::TopicPartition;
 use crate::tools::consumer::broker::Request;
-use crate::tools::consumer::cluster::{Cluster, Endpoint};
+use crate::tools::consumer::cluster::{Cluster, Endpoint, SharedCluster};
 use crate::tools::consumer::failure::Failure;
 use crate::tools::consumer::partition::Partition;
 use crate::tools::consumer::wire;
 use crate::tools::stdio;
 
 /// Before version 4, a Metadata request may create the topic.
-const METADATA_VERSIONS: RangeInclusive<i16> = 4..=12;
+pub(super) const METADATA_VERSIONS: RangeInclusive<i16> = 4..=12;
 const OFFSET_OUT_OF_RANGE: ErrorCode = ErrorCode::Other(1);
 /// The memory for fetched batches, which the partitions share equally.
 const BUFFERED_BYTES_MAX: usize = 32 << 20;
@@ -36,16 +36,21 @@ const RESPONSE_BYTES_MAX: i32 = 8 << 20;
 const FETCH_WAIT_MS_MAX: i32 = 50;
 const BACKOFF_MIN: Duration = Duration::from_millis(50);
 const BACKOFF_MAX: Duration = Duration::from_secs(1);
+/// How long a request to a receiver is repeated. No other server can take its place.
+pub(super) const RECEIVER_RETRY_TIME: Duration = Duration::from_secs(1);
 
 pub(super) struct Topic {
-    name: String,
+    pub name: String,
+    /// The receiver that has its only partition, unless it is in Kafka.
+    pub receiver: Option<Endpoint>,
     id: [u8; 16],
-    cluster: Cluster,
+    cluster: SharedCluster,
     brokers: HashMap<i32, Endpoint>,
     /// The ID of each partition's leader.
     leaders: Vec<i32>,
     /// The partitions that [`Topic::list`] has found.
     pub partitions: Vec<Partition>,
+    /// The time from which they are read.
     since_ms: i64,
     timeout: Duration,
     pub waits_out_outages: bool,
@@ -54,33 +59,52 @@ pub(super) struct Topic {
 }
 
 impl Topic {
-    /// Finds the topic. It does not retry, so that a mistake in the URL is reported at once.
-    pub(super) fn open(settings: &Settings, since_ms: i64) -> Result<Self, SourceError> {
-        let name = &settings.topic;
-        let mut topic = Self {
-            name: name.clone(),
+    pub(super) fn new(cluster: SharedCluster, name: String, receiver: Option<Endpoint>) -> Self {
+        let timeout = cluster.borrow().request_timeout();
+        Self {
+            name,
             id: NO_TOPIC_ID,
-            cluster: Cluster::new(settings).map_err(|cause| error(name, cause))?,
-            brokers: HashMap::new(),
-            leaders: Vec::new(),
+            cluster,
+            brokers: receiver.iter().map(|receiver| (0, receiver.clone())).collect(),
+            leaders: vec![0],
+            receiver,
             partitions: Vec::new(),
-            since_ms,
-            timeout: settings.session.request_timeout,
+            since_ms: i64::MAX,
+            timeout,
             waits_out_outages: false,
             has_skipped: false,
-        };
-        topic.refresh_metadata().map_err(|cause| error(name, cause))?;
+        }
+    }
+
+    /// Finds a topic in Kafka. It does not retry, so that a mistake in the URL is reported at once.
+    pub(super) fn open(settings: &Settings) -> Result<Self, SourceError> {
+        let name = &settings.topic;
+        let failed = |cause: &dyn Display| error(name, io::ErrorKind::Other, cause);
+        let cluster = Cluster::shared(settings).map_err(|cause| failed(&cause))?;
+        let mut topic = Self::new(cluster, name.clone(), None);
+        topic.refresh_metadata().map_err(|cause| failed(&cause))?;
         Ok(topic)
     }
 
-    /// Finds new partitions, and the current end of each.
-    pub(super) fn list(&mut self) -> Result<(), SourceError> {
+    pub(super) fn is_at(&self, receiver: &Endpoint) -> bool {
+        self.receiver.as_ref() == Some(receiver)
+    }
+
+    /// Finds new partitions, and the current end of each. `times` may start earlier than before.
+    pub(super) fn list(&mut self, times: &RangeInclusive<i64>) -> Result<(), SourceError> {
         self.retry(|topic| {
             topic.refresh_metadata()?;
-            topic.add_partitions()?;
+            topic.find_starts(times)?;
             let ends = topic.offsets(0..topic.partitions.len(), LATEST)?;
             for (index, end) in ends.into_iter().enumerate() {
-                topic.partitions[index].set_end(end).map_err(|it| it.in_partition(index))?;
+                match topic.partitions[index].set_end(end) {
+                    // A receiver removes a topic once all its records have expired.
+                    Err(cause) if topic.receiver.is_some() => {
+                        topic.partitions.clear();
+                        return Err(Failure::Retriable(cause.to_string()));
+                    }
+                    outcome => outcome.map_err(|it| it.in_partition(index))?,
+                }
             }
             Ok(())
         })
@@ -98,13 +122,18 @@ impl Topic {
         &mut self,
         attempt: impl Fn(&mut Self) -> Result<(), Failure>,
     ) -> Result<(), SourceError> {
+        let clock = self.cluster.borrow().clock;
+        let start = clock.moment();
         let mut outcome = attempt(self);
-        let clock = self.cluster.clock;
-        let mut deadline = Some(clock.moment().after(self.timeout));
+        let mut deadline = Some(match self.receiver {
+            Some(_) => start.after(RECEIVER_RETRY_TIME),
+            None => clock.moment().after(self.timeout),
+        });
         let mut backoff = BACKOFF_MIN;
         while let Err(Failure::Retriable(cause)) = &outcome {
             if deadline.is_some_and(|deadline| clock.moment() >= deadline) {
-                let error = error(&self.name, format!("cannot read it to its end: {cause}"));
+                let cause = format!("cannot read it to its end: {cause}");
+                let error = error(&self.name, io::ErrorKind::Other, cause);
                 if !self.waits_out_outages {
                     return Err(error);
                 }
@@ -115,10 +144,14 @@ impl Topic {
             backoff = BACKOFF_MAX.min(2 * backoff);
             outcome = self.refresh_metadata().and_then(|()| attempt(self));
         }
-        outcome.map_err(|cause| error(&self.name, cause))
+        outcome.map_err(|cause| error(&self.name, io::ErrorKind::InvalidData, cause))
     }
 
     fn refresh_metadata(&mut self) -> Result<(), Failure> {
+        if self.receiver.is_some() {
+            return Ok(());
+        }
+
         let wanted =
             metadata::Request { topics: Some(vec![&self.name]), allow_auto_topic_creation: false };
         let request = Request {
@@ -126,7 +159,8 @@ impl Topic {
             versions: METADATA_VERSIONS,
             encode: &|version, writer| wanted.encode(version, writer),
         };
-        let response = self.cluster.call_any(self.brokers.values().cloned(), &request)?;
+        let response =
+            self.cluster.borrow_mut().call_any(self.brokers.values().cloned(), &request)?;
         let found = metadata::Response::decode(response.version, &mut Reader::new(&response.body))?;
         let topic = found.topics.first().ok_or_else(omitted)?;
         Failure::check(topic.error)?;
@@ -141,7 +175,7 @@ impl Topic {
         self.brokers.clear();
         for broker in &found.brokers {
             if let Ok(port) = broker.port.try_into() {
-                self.brokers.insert(broker.node_id, (broker.host.to_owned(), port));
+                self.brokers.insert(broker.node_id, Endpoint::new(broker.host.to_owned(), port));
             }
         }
         // A broker with stale metadata may not know all partitions.
@@ -159,21 +193,40 @@ impl Topic {
         leader.ok_or_else(|| Failure::Retriable(format!("partition {index} has no leader")))
     }
 
-    fn add_partitions(&mut self) -> Result<(), Failure> {
-        let added = self.partitions.len()..self.leaders.len();
+    /// Finds where to start in new partitions, or in all if `times` starts earlier than before.
+    fn find_starts(&mut self, times: &RangeInclusive<i64>) -> Result<(), Failure> {
+        let since_ms = *times.start();
+        let first = if since_ms < self.since_ms { 0 } else { self.partitions.len() };
+        let indices = first..self.leaders.len();
         // The ends are listed before the search, which covers all records up to them.
-        let ends = self.offsets(added.clone(), LATEST)?;
-        let since = if self.since_ms > 0 { self.since_ms } else { EARLIEST };
-        let found = self.offsets(added.clone(), since)?;
-        let earliest = self.offsets(added.clone(), EARLIEST)?;
-        for (at, index) in added.enumerate() {
-            let partition = TopicPartition { topic: self.name.clone(), partition: index as u32 };
-            let path = partition.directory_name().into();
-            let source = SourceFile { path, partition, is_last: true };
+        let ends = self.offsets(indices.clone(), LATEST)?;
+        let found =
+            self.offsets(indices.clone(), if since_ms > 0 { since_ms } else { EARLIEST })?;
+        let earliest = self.offsets(indices.clone(), EARLIEST)?;
+
+        let clock = self.cluster.borrow().clock;
+        for (at, index) in indices.enumerate() {
             let wanted = if found[at] < 0 { ends[at] } else { found[at] };
-            self.partitions.push(Partition::new(source, earliest[at], wanted, self.cluster.clock));
+            if let Some(known) = self.partitions.get_mut(index) {
+                known.reach_back(earliest[at], wanted);
+                continue;
+            }
+            let mut added = Partition::new(self.source_of(index), earliest[at], wanted, clock);
+            added.is_of_receiver = self.receiver.is_some();
+            added.until_ms = *times.end();
+            self.partitions.push(added);
         }
+        self.since_ms = since_ms;
         Ok(())
+    }
+
+    fn source_of(&self, index: usize) -> SourceFile {
+        let partition = TopicPartition { topic: self.name.clone(), partition: index as u32 };
+        let path = match &self.receiver {
+            Some(receiver) => format!("{receiver}/{}", partition.directory_name()),
+            None => partition.directory_name(),
+        };
+        SourceFile { path: path.into(), partition, is_last: true }
     }
 
     /// Returns the offset at `time` in each of the partitions `indices`.
@@ -190,7 +243,7 @@ impl Topic {
                 versions: wire::LIST_OFFSETS_VERSIONS,
                 encode: &|version, writer| wire::encode_list_offsets(&wanted, version, writer),
             };
-            let response = self.cluster.call(&leader, &request)?;
+            let response = self.cluster.borrow_mut().call(&leader, &request)?;
             let mut reader = Reader::new(&response.body);
             for listed in wire::decode_list_offsets(response.version, &mut reader)? {
                 let index = listed.index as usize;
@@ -218,7 +271,7 @@ impl Topic {
             versions: wire::FETCH_VERSIONS,
             encode: &|version, writer| wire::encode_fetch(&wanted, version, writer),
         };
-        let response = self.cluster.call(&leader, &request)?;
+        let response = self.cluster.borrow_mut().call(&leader, &request)?;
         let found = wire::decode_fetch(response.version, &mut Reader::new(&response.body))?;
         Failure::check(found.error)?;
         for fetched in found.partitions {
@@ -276,8 +329,8 @@ fn omitted() -> Failure {
     Failure::Retriable("a broker's response omits a partition".to_owned())
 }
 
-fn error(topic: &str, cause: impl Display) -> SourceError {
+fn error(topic: &str, kind: io::ErrorKind, cause: impl Display) -> SourceError {
     // A server's text may contain terminal escape sequences.
     let cause = line::plain(cause.to_string().as_bytes());
-    SourceError { path: format!("topic {topic}").into(), error: io::Error::other(cause) }
+    SourceError { path: format!("topic {topic}").into(), error: io::Error::new(kind, cause) }
 }

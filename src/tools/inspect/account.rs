@@ -6,12 +6,14 @@
 use std::ops::Range;
 use std::path::PathBuf;
 
+use crate::primitives::clock::Clock;
 use crate::primitives::ids::InstanceId;
 use crate::primitives::loss::Cause;
 use crate::storage::inspect::source::SourceError;
 pub use crate::tools::inspect::damage::Damage;
 use crate::tools::inspect::verification::Period;
-use crate::tools::inspect::verification::directories::{Request, Verifier};
+use crate::tools::inspect::verification::directories::Directories;
+use crate::tools::inspect::verification::verifier::{Request, Verifier};
 
 /// The verification result for one instance.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -104,12 +106,12 @@ impl Account {
         expected: &[(InstanceId, u64)],
         mut watch: impl FnMut(u64, u64),
     ) -> Result<Self, SourceError> {
-        let request = Request { dirs, period: Period::ALL_TIME, expected, name: None };
-        let mut verifier = Verifier::read(request, &mut watch)?;
-        verifier.refresh()?;
-        let mut judgement = verifier.judge()?;
-        verifier.add_damage(&mut judgement)?;
-        Ok(judgement.account)
+        let request = Request { expected, ..Request::default() };
+        let mut verifier = Verifier::new(Box::new(Directories::new(dirs)), request);
+        let clock = Clock::start();
+        verifier.read(Period::ALL_TIME, clock.wall_ms(), &mut watch)?;
+        verifier.refresh(clock.wall_ms())?;
+        Ok(verifier.conclude()?.account)
     }
 
     /// Whether there are records, nothing is damaged, nothing is missing without a report of its

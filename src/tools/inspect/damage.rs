@@ -17,6 +17,10 @@ pub struct Damage {
 }
 
 impl Damage {
+    pub(crate) const INVALID: &str = "invalid header or CRC";
+    pub(crate) const TORN: &str = "the file ends within a batch";
+    pub(crate) const SET_ASIDE: &str = "truncated during recovery";
+
     pub(crate) fn at(path: &Path, positions: Range<u64>, problem: String) -> Self {
         let bytes = positions.end.saturating_sub(positions.start);
         Self { path: path.to_owned(), position: positions.start, bytes, problem }

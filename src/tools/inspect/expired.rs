@@ -1,4 +1,7 @@
 //! Finds the records that retention has passed, and whose absence is therefore no loss.
+//!
+//! Those are the records that a receiver lists as deleted. A retired receiver has taken its list
+//! with it, so they are also those that are as old, and precede all that remains of their run.
 
 use std::collections::HashMap;
 use std::path::PathBuf;
@@ -6,17 +9,22 @@ use std::path::PathBuf;
 use crate::primitives::end::{End, WATERMARK_INTERVAL};
 use crate::primitives::ids::InstanceId;
 use crate::storage::inspect::source::{self, SourceError};
-use crate::storage::segments::Deleted;
 use crate::storage::segments::ends::EndFiles;
+use crate::storage::segments::{Deleted, RecordRanges};
+use crate::tools::inspect::ranges::Ranges;
+use std::ops::Range;
 
 /// A running client has sent a watermark within this time.
-const WATERMARK_AGE_MS: i64 = 2 * WATERMARK_INTERVAL.as_millis() as i64;
+pub(super) const WATERMARK_AGE_MS: i64 = 2 * WATERMARK_INTERVAL.as_millis() as i64;
 
 #[derive(Default)]
 pub(crate) struct Expired {
     /// The latest time that retention has reached in any directory, in Unix milliseconds.
     pub before_ms: Option<i64>,
-    ends: HashMap<InstanceId, u64>,
+    /// The deleted records, by an ID of their receiver.
+    lists: HashMap<usize, RecordRanges>,
+    /// The runs that had begun by `before_ms`, with the count that they had stated by then.
+    counts: HashMap<InstanceId, u64>,
 }
 
 impl Expired {
@@ -24,20 +32,12 @@ impl Expired {
     /// segments, because retention updates its list before it deletes one.
     pub(crate) fn read(dirs: &[PathBuf], from_ms: i64) -> Result<Self, SourceError> {
         let mut expired = Self::default();
-        for dir in dirs {
-            let deleted = Deleted::read(dir).map_err(source::error_at(dir))?;
-            expired.before_ms = expired.before_ms.max(deleted.before_ms);
-            for (instance, end) in deleted.instances() {
-                expired.add(*instance, *end);
-            }
+        for (index, dir) in dirs.iter().enumerate() {
+            expired.set_list(index, Deleted::read(dir).map_err(source::error_at(dir))?);
         }
+
         let Some(before_ms) = expired.before_ms else { return Ok(expired) };
-        // The last records before that time may have been in a directory that no longer exists.
-        let mut add = |end: End| {
-            if end.received_ms <= Some(before_ms) {
-                expired.add(end.instance, end.records);
-            }
-        };
+        let mut add = |end: End| expired.add_end(&end);
         let recent_ms = from_ms.max(before_ms.saturating_sub(WATERMARK_AGE_MS));
         for dir in dirs {
             let ends = EndFiles::ends(dir).read(from_ms..=before_ms, &mut add);
@@ -48,18 +48,43 @@ impl Expired {
         Ok(expired)
     }
 
-    /// Notes that the records of `instance` below `end` have expired.
-    pub(crate) fn add(&mut self, instance: InstanceId, end: u64) {
-        let known = self.ends.entry(instance).or_default();
-        *known = end.max(*known);
+    /// Replaces the list of one receiver.
+    pub(crate) fn set_list(&mut self, receiver: usize, deleted: Deleted) {
+        self.before_ms = self.before_ms.max(deleted.before_ms);
+        self.lists.insert(receiver, deleted.into_records());
     }
 
-    /// Returns the number below which the records of `instance` have expired.
-    pub(crate) fn end_of(&self, instance: InstanceId) -> u64 {
-        self.ends.get(&instance).copied().unwrap_or(0)
+    /// Notes what `end` says about the time that retention has passed.
+    pub(super) fn add_end(&mut self, end: &End) {
+        if self.before_ms.is_none() || end.first_ms.min(end.received_ms) > self.before_ms {
+            return;
+        }
+        let count = self.counts.entry(end.instance).or_default();
+        if end.received_ms <= self.before_ms {
+            *count = end.records.max(*count);
+        }
+    }
+
+    fn listed(&self, instance: InstanceId) -> impl Iterator<Item = &Range<u64>> {
+        self.lists.values().filter_map(move |list| list.get(&instance)).flatten()
+    }
+
+    /// Returns the number after the last record of `instance` that may have expired.
+    pub(super) fn end_of(&self, instance: InstanceId) -> u64 {
+        let count = self.counts.get(&instance).copied().unwrap_or(0);
+        self.listed(instance).map(|records| records.end).fold(count, u64::max)
+    }
+
+    /// Returns the expired records of an instance that is stored from the number `first_kept` on.
+    pub(super) fn records_of(&self, instance: InstanceId, first_kept: u64) -> Vec<Range<u64>> {
+        let mut expired = Ranges::of(self.listed(instance).cloned());
+        if self.counts.contains_key(&instance) {
+            expired.add(0, self.end_of(instance).min(first_kept));
+        }
+        expired.coverage().covered
     }
 
     pub(crate) fn is_empty(&self) -> bool {
-        self.ends.is_empty()
+        self.lists.values().all(RecordRanges::is_empty)
     }
 }

@@ -14,11 +14,12 @@ use crate::primitives::ids::InstanceId;
 use crate::storage::inspect::source::{self, SourceError};
 use crate::storage::segments::ends::EndFiles;
 use crate::tools::inspect::expired::Expired;
+use crate::tools::inspect::stretches::{Stretch, Stretches};
 use crate::tools::inspect::survey::Owner;
 use crate::tools::inspect::{ranges, survey};
 
-/// The maximum number of stretches over all instances. Each takes 32 bytes.
-const STRETCHES_MAX: usize = 1 << 20;
+/// The maximum number of stretches over all instances. Each takes about 80 bytes.
+const STRETCHES_MAX: usize = 1 << 19;
 /// The most files of ends that are read in a directory. They hold about 100,000 ends.
 const END_FILES_MAX: usize = 48;
 
@@ -27,14 +28,6 @@ pub(crate) struct Span {
     instance: InstanceId,
     origin: Option<Box<[u8]>>,
     stretch: Stretch,
-}
-
-/// Consecutive record numbers, with the approximate times of the first and the last record in Unix
-/// milliseconds.
-struct Stretch {
-    records: Range<u64>,
-    first_ms: i64,
-    last_ms: i64,
 }
 
 /// Consecutive records that are absent, although retention has not deleted them.
@@ -64,7 +57,7 @@ pub(crate) struct Numbers {
 #[derive(Default)]
 struct Seen {
     origin: Option<Box<[u8]>>,
-    stretches: Vec<Stretch>,
+    stretches: Stretches,
 }
 
 impl Span {
@@ -109,18 +102,6 @@ impl Span {
     }
 }
 
-impl Stretch {
-    /// Extends this stretch by `next` if that starts within it or at its end.
-    fn absorb(&mut self, next: &Self) -> bool {
-        let touches = (self.records.start..=self.records.end).contains(&next.records.start);
-        if touches && next.records.end > self.records.end {
-            self.records.end = next.records.end;
-            self.last_ms = next.last_ms;
-        }
-        touches
-    }
-}
-
 impl Gap {
     fn overlaps(&self, times: &RangeInclusive<i64>) -> bool {
         self.after_ms.is_none_or(|after| after <= *times.end())
@@ -141,7 +122,9 @@ impl Numbers {
             *known = end.records.max(*known);
             // All its records may be elsewhere.
             let origin = Some(Origin::encode(&end.name, &end.host).as_bytes().into());
-            numbers.instances.insert(end.instance, Seen { origin, stretches: Vec::new() });
+            numbers
+                .instances
+                .insert(end.instance, Seen { origin, stretches: Stretches::default() });
         };
         for dir in dirs {
             EndFiles::ends(dir)
@@ -159,14 +142,10 @@ impl Numbers {
         if seen.origin.is_none() {
             seen.origin = span.origin;
         }
-        if !seen.stretches.last_mut().is_some_and(|last| last.absorb(&span.stretch)) {
-            seen.stretches.push(span.stretch);
-            self.stretches += 1;
-        }
-        if self.stretches >= STRETCHES_MAX {
-            self.join();
-            self.has_overflowed = self.stretches > STRETCHES_MAX / 2;
-        }
+        self.stretches -= seen.stretches.len();
+        seen.stretches.add(span.stretch);
+        self.stretches += seen.stretches.len();
+        self.has_overflowed = self.stretches > STRETCHES_MAX;
     }
 
     /// Notes that batches from before `time_ms` were not read.
@@ -184,30 +163,27 @@ impl Numbers {
     /// # Errors
     /// When a directory's list of deleted records cannot be read.
     pub(crate) fn gaps(
-        &mut self,
+        &self,
         dirs: &[PathBuf],
         times: &RangeInclusive<i64>,
     ) -> Result<Option<Vec<Gap>>, SourceError> {
         if self.has_overflowed {
             return Ok(None);
         }
-        self.join();
         let expired = Expired::read(dirs, self.omitted_before.unwrap_or(i64::MIN))?;
         let mut gaps = Vec::new();
         for (instance, Seen { origin, stretches }) in &self.instances {
-            let present = Vec::from_iter(stretches.iter().map(|it| it.records.clone()));
             // A search that ends at some time has not read the last records.
             let told = self.ends.get(instance).filter(|_| *times.end() == i64::MAX);
-            let end = present.last().map(|last| last.end).max(told.copied()).unwrap_or(0);
+            let end = stretches.end().max(told.copied().unwrap_or(0));
             let kept = expired.end_of(*instance)..end;
-            for records in ranges::without(&[kept], present) {
-                let next = stretches.partition_point(|it| it.records.start < records.start);
+            for records in ranges::without(&[kept], stretches.ranges()) {
                 let gap = Gap {
                     instance: *instance,
                     origin: origin.clone(),
+                    after_ms: stretches.time_before(records.start),
+                    before_ms: stretches.time_after(records.start),
                     records,
-                    after_ms: stretches[..next].last().map(|it| it.last_ms),
-                    before_ms: stretches.get(next).map(|it| it.first_ms),
                 };
                 // The records that follow an old one may be among those that were not read.
                 if gap.after_ms >= self.omitted_before && gap.overlaps(times) {
@@ -216,15 +192,5 @@ impl Numbers {
             }
         }
         Ok(Some(gaps))
-    }
-
-    /// Sorts the stretches of each instance, and joins those that touch.
-    fn join(&mut self) {
-        self.stretches = 0;
-        for Seen { stretches, .. } in self.instances.values_mut() {
-            stretches.sort_by_key(|stretch| stretch.records.start);
-            stretches.dedup_by(|next, joined| joined.absorb(next));
-            self.stretches += stretches.len();
-        }
     }
 }

@@ -19,7 +19,8 @@ use crate::tools::inspect::catalogue::Catalogue;
 use crate::tools::inspect::records::{CataloguedRecord, ReadError};
 use crate::tools::inspect::timeline::Timeline;
 use crate::tools::inspect::verification::Period;
-use crate::tools::inspect::verification::directories::{Request, Verifier};
+use crate::tools::inspect::verification::directories::Directories;
+use crate::tools::inspect::verification::verifier::{Request, Verifier};
 use crate::tools::inspect::{records, snapshot};
 
 const INSTANCE: InstanceId = InstanceId([1; 16]);
@@ -111,7 +112,7 @@ impl Partition {
         let (path, numbers) = self.segments.pop_front().unwrap();
         let root = self.dir.parent().unwrap();
         let mut deleted = Deleted::read(root).unwrap();
-        deleted.add([(INSTANCE, numbers.iter().max().unwrap() + 1)].into());
+        deleted.add([(INSTANCE, numbers.iter().map(|it| *it..it + 1).collect())].into());
         deleted.write(root).unwrap();
         fs::remove_file(path).unwrap();
         numbers
@@ -242,14 +243,12 @@ proptest! {
     fn verify_finds_nothing_missing_or_damaged(seed: u64) {
         let mut receivers = Receivers::new(seed);
         let dirs = receivers.dirs.clone();
-        let request = Request { dirs: &dirs, period: Period::ALL_TIME, expected: &[], name: None };
-        let mut verifier = Verifier::read(request, &mut |_, _| receivers.work()).unwrap();
+        let mut verifier = Verifier::new(Box::new(Directories::new(&dirs)), Request::default());
+        verifier.read(Period::ALL_TIME, 0, &mut |_, _| receivers.work()).unwrap();
         receivers.finish();
         receivers.work();
-        verifier.refresh().unwrap();
-        let mut judgement = verifier.judge().unwrap();
-        verifier.add_damage(&mut judgement).unwrap();
-        let account = judgement.account;
+        verifier.refresh(0).unwrap();
+        let account = verifier.conclude().unwrap().account;
         assert_eq!((account.missing(), &account.damaged[..]), (0, &[][..]));
     }
 }

@@ -33,6 +33,8 @@ pub(crate) mod scanner;
 #[cfg(feature = "receiver")]
 pub(crate) mod snapshot;
 #[cfg(feature = "receiver")]
+mod stretches;
+#[cfg(feature = "receiver")]
 pub mod survey;
 #[cfg(feature = "receiver")]
 pub(crate) mod timeline;

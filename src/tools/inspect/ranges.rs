@@ -99,6 +99,13 @@ pub(crate) fn without(
     rest
 }
 
+/// Like [`without`], but in place. Returns how many numbers it has removed.
+pub(crate) fn take(ranges: &mut Vec<Range<u64>>, removed: &[Range<u64>]) -> u64 {
+    let before = count(ranges);
+    *ranges = without(ranges, removed.iter().cloned());
+    before - count(ranges)
+}
+
 /// Removes up to `count` of the lowest numbers below `end` from the ascending `ranges`. Returns how
 /// many it has removed.
 pub(crate) fn take_oldest(ranges: &mut Vec<Range<u64>>, count: u64, end: u64) -> u64 {

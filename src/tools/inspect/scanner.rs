@@ -51,6 +51,8 @@ pub(crate) struct ScannedFile {
     position: u64,
     /// Whether all that was listed of the file has been read or skipped.
     is_finished: bool,
+    /// Where reading was when the rest was skipped, since the last listing.
+    skipped_at: Option<u64>,
     /// The Kafka offset after the last record that was read from the file, or `None` if the rest of
     /// the file was skipped.
     next_offset: Option<u64>,
@@ -91,6 +93,7 @@ pub(crate) struct Scanner {
     readers: HashMap<usize, SegmentReader>,
     /// Whether records were deleted before they were read.
     has_skipped: bool,
+    newest_vanished: Option<SystemTime>,
 }
 
 impl Scanner {
@@ -109,6 +112,7 @@ impl Scanner {
             numbers: HashMap::new(),
             readers: HashMap::new(),
             has_skipped: false,
+            newest_vanished: None,
         };
         scanner.list(snapshot::take(dirs, topic)?);
         Ok(scanner)
@@ -128,6 +132,7 @@ impl Scanner {
                 && file.listed.modified.is_some_and(|modified| modified < time)
                 && !layout::ahead_path(&file.listed.source.path).exists()
             {
+                file.skipped_at = Some(file.position);
                 file.position = file.listed.bytes;
                 file.is_finished = true;
                 file.next_offset = None;
@@ -135,6 +140,21 @@ impl Scanner {
             }
         }
         has_skipped
+    }
+
+    /// Undoes [`Scanner::skip_older`]. Call it before [`Scanner::rescan`].
+    pub(crate) fn restore_skipped(&mut self) {
+        for file in &mut self.files {
+            if let Some(position) = file.skipped_at.take() {
+                file.position = position;
+                file.is_finished = false;
+            }
+        }
+    }
+
+    /// Returns the last write among the files that were read, and then deleted or truncated.
+    pub(crate) fn newest_vanished(&self) -> Option<SystemTime> {
+        self.newest_vanished
     }
 
     /// Returns whether records were deleted before they were read, since the last call.
@@ -168,12 +188,16 @@ impl Scanner {
     fn list(&mut self, found: Vec<ListedFile>) {
         self.readers.clear();
         let earlier = std::mem::take(&mut self.files);
-        let known: HashMap<_, _> = earlier.iter().map(|it| (&it.listed.source.path, it)).collect();
+        let mut vanished: HashMap<_, _> =
+            earlier.iter().map(|it| (&it.listed.source.path, it)).collect();
         let read_until: HashMap<_, _> =
             earlier.iter().map(|it| (it.dir(), it.next_offset)).collect();
         for listed in found {
-            let known = known.get(&listed.source.path);
+            let known = vanished.get(&listed.source.path).copied();
             let known = known.filter(|known| listed.continues(&known.listed, known.position));
+            if known.is_some() {
+                vanished.remove(&listed.source.path);
+            }
             let (position, next_offset) =
                 known.map_or((0, listed.base_offset()), |it| (it.position, it.next_offset));
             let is_finished =
@@ -186,6 +210,7 @@ impl Scanner {
                 partition,
                 position,
                 is_finished,
+                skipped_at: None,
                 next_offset,
                 torn: None,
             };
@@ -195,6 +220,9 @@ impl Scanner {
                 self.has_skipped |= file.listed.base_offset() > Some(*offset);
             }
             self.files.push(file);
+        }
+        for file in vanished.values().filter(|file| file.position > 0) {
+            self.newest_vanished = self.newest_vanished.max(file.listed.modified);
         }
         let begins = |at: usize| at == 0 || !self.has_next_segment(at - 1);
         self.turns = (0..self.files.len())

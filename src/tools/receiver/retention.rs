@@ -28,7 +28,7 @@ use crate::primitives::end::WATERMARK_INTERVAL;
 use crate::storage::inspect::source;
 use crate::storage::inspect::source::SourceError;
 use crate::storage::segments::ends::EndFiles;
-use crate::storage::segments::{Deleted, Found, RecordEnds, SegmentReader, layout};
+use crate::storage::segments::{Deleted, Found, RecordRanges, SegmentReader, layout};
 use crate::sys::fs::file;
 use crate::tools::inspect::snapshot::ListedFile;
 use crate::tools::inspect::survey::Owner;
@@ -155,7 +155,7 @@ struct Retention {
     saved_until: Option<SystemTime>,
     /// The records of the segments that the last check could not remove, so that a retry need not
     /// read them again.
-    undeletable: HashMap<PathBuf, RecordEnds>,
+    undeletable: HashMap<PathBuf, RecordRanges>,
 }
 
 impl Retention {
@@ -219,7 +219,7 @@ impl Retention {
     }
 
     /// Deletes the segment at `path`. `known` are its records, if an earlier attempt has read them.
-    fn delete(&mut self, path: &Path, known: Option<RecordEnds>) -> Result<(), SourceError> {
+    fn delete(&mut self, path: &Path, known: Option<RecordRanges>) -> Result<(), SourceError> {
         let bytes = fs::metadata(path).map_err(source::error_at(path))?.len();
         let records = known.map_or_else(|| records_in(path), Ok).map_err(source::error_at(path))?;
         let before = self.take_list()?;
@@ -306,12 +306,16 @@ fn ends_horizon(
     }
 }
 
-/// Returns the ends of the records that the segment at `path` holds or reports as lost.
-fn records_in(path: &Path) -> io::Result<RecordEnds> {
-    let (mut records, mut scratch) = (RecordEnds::new(), Vec::new());
+/// Returns the records that the segment at `path` holds or reports as lost.
+fn records_in(path: &Path) -> io::Result<RecordRanges> {
+    let (mut records, mut scratch) = (RecordRanges::new(), Vec::new());
     let mut add = |instance, first: u64, count: u64| {
-        let end = records.entry(instance).or_default();
-        *end = first.saturating_add(count).max(*end);
+        let end = first.saturating_add(count);
+        let ranges = records.entry(instance).or_default();
+        match ranges.last_mut() {
+            Some(last) if last.end == first => last.end = end,
+            Some(_) | None => ranges.push(first..end),
+        }
     };
     let mut reader = SegmentReader::open(path)?;
     while let Some(found) = reader.next_found()? {

@@ -133,3 +133,13 @@ fn following_outlasts_an_outage_and_finds_new_partitions() {
     cluster.state().disconnects = 0;
     wait::until("the new records", || read("out") == lines(59..64));
 }
+
+#[test]
+fn reading_stops_soon_after_the_end_of_the_times() {
+    let key = vec![0; 300_000];
+    let batches = (0..40).map(|it| Batch::new(BatchSpec::of(it, 1), Some(&key), [it]));
+    let cluster = Cluster::start(vec![batches.collect()]);
+    let output = cluster.run("cat", "logs", &["--until", &time(3)]);
+    assert_eq!(output.stdout, lines(0..4));
+    assert!(cluster.state().fetches < 12 && output.stderr.contains("delivered late"), "{output:?}");
+}

@@ -67,6 +67,27 @@ impl Batch {
         Self::decode(&BatchSpec::of(number, 1).seal(builder))
     }
 
+    /// Says that run 1, which logs to `topics`, has logged `records` by `minute`.
+    pub fn watermark(records: u64, minute: u64, topics: &str) -> Self {
+        let [first_ms, timestamp_ms] = [0, minute].map(time_ms);
+        let run = "01".repeat(16);
+        let text = format!("{run} open {records} - shop web1 {first_ms} {timestamp_ms} -");
+        let line = format!("{:08x} {text}", crc32c(text.as_bytes()));
+        let headers = std::iter::once((&b"topics"[..], Some(topics.as_bytes())));
+        let mut builder = Builder::with_capacity(0);
+        builder.push(&Record { timestamp_ms, key: None, value: Some(line.as_bytes()), headers });
+        Self::decode(&BatchSpec::of(0, 1).seal(builder))
+    }
+
+    /// The batch in which a mirror has put a `part` of the batch with `numbers`.
+    pub fn mirrored(numbers: Range<u64>, part: Range<u64>) -> Self {
+        let mut batch = Self::compacted(numbers, &Vec::from_iter(part.clone()));
+        batch.header.last_offset_delta = batch.header.record_count - 1;
+        batch.header.base_sequence = part.start as i32;
+        batch.header.max_timestamp = time_ms(part.end - 1);
+        batch.sealed()
+    }
+
     pub fn decode(bytes: &[u8]) -> Self {
         Self { header: Header::decode(bytes).unwrap(), body: bytes[HEADER_BYTES..].to_vec() }
     }

@@ -168,3 +168,58 @@ fn watch_counts_missing_records_but_no_silent_runs() {
     wait::until("it has a result", || page().contains("reason=\"missing\"} 3\n"));
     assert!(page().contains("logdrive_verify_silent_runs{name=\"\"} 0\n"), "{}", page());
 }
+
+#[test]
+fn without_watermarks_a_run_is_complete_only_up_to_its_last_record() {
+    let counts = json!({"unknown_tail": true, "complete_until": time(59)});
+    check_period(&sixty_records(), [50, 70], "complete", &counts);
+}
+
+/// Returns the result for a period, given the `statements` in the topic of watermarks.
+fn with_watermarks(cluster: &Cluster, statements: Vec<Batch>, [since, until]: [u64; 2]) -> Value {
+    cluster.add_partition("marks", statements);
+    let arguments = ["--json", "--name", "shop", "--since", &time(since), "--until", &time(until)];
+    let output = cluster.run("verify", "logs?watermarks.topic=marks", &arguments);
+    serde_json::from_str(&output.stdout).unwrap_or_else(|_| panic!("{output:?}"))
+}
+
+#[test]
+fn watermarks_tell_a_silent_run_from_an_idle_one_and_from_a_lost_tail() {
+    let cluster = Cluster::start(vec![vec![Batch::of(0..5)]]);
+    let verify = |records, minute, period| {
+        with_watermarks(&cluster, vec![Batch::watermark(records, minute, "logs")], period)
+    };
+    assert_eq!(verify(5, 5, [100, 110])["verdict"], "unknown");
+    assert_eq!(verify(5, 111, [100, 110])["verdict"], "complete");
+    assert_eq!(verify(9, 121, [115, 120])["missing"], 4);
+}
+
+#[test]
+fn a_run_that_logs_to_other_topics_is_left_out() {
+    let cluster = Cluster::start(vec![Vec::new()]);
+    for (topics, verdict) in [("audit", "empty"), ("audit,logs", "incomplete")] {
+        let found = with_watermarks(&cluster, vec![Batch::watermark(5, 9, topics)], [0, 8]);
+        assert_eq!(found["verdict"], verdict);
+    }
+}
+
+#[test]
+fn records_with_old_timestamps_are_found_and_counted_once() {
+    let marks = vec![Batch::watermark(0, 999, "logs"), Batch::watermark(60, 1_002, "logs")];
+    let found = with_watermarks(&sixty_records(), marks, [1_000, 1_001]);
+    assert!(found["verdict"] == "complete" && found["records"] == 60, "{found}");
+}
+
+#[test]
+fn a_mirrored_topic_is_complete_unless_the_mirror_has_lost_a_batch() {
+    let mut batches = Vec::from([0..3, 3..6, 6..9].map(|part| Batch::mirrored(0..9, part)));
+    batches.push(Batch::new(BatchSpec::of(9, 2), None, [100, 110]));
+    let cluster = Cluster::start(vec![batches.clone()]);
+    check(&cluster, &[], "unknown", &json!({"records": 11, "missing": 0}));
+    check_period(&cluster, [95, 105], "complete", &json!({"records": 1}));
+    let output = cluster.run("cat", "logs", &[]);
+    assert!(output.stdout.lines().count() == 11 && output.stderr.is_empty(), "{output:?}");
+
+    batches.remove(1);
+    check(&Cluster::start(vec![batches]), &[], "incomplete", &json!({}));
+}

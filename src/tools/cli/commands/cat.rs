@@ -1,4 +1,4 @@
-//! `logdrive cat`: prints the records in receiver directories or Kafka topics, without duplicates.
+//! `logdrive cat`: prints the records of receivers or of Kafka topics, without duplicates.
 
 use std::error::Error;
 use std::fs::File;
@@ -12,6 +12,7 @@ use std::time::{Duration, UNIX_EPOCH};
 use clap::ValueEnum;
 
 use crate::batch::origin::Origin;
+use crate::config::Settings;
 use crate::primitives::clock::Clock;
 use crate::storage::inspect::source;
 use crate::tools::cli::filter::Filter;
@@ -21,11 +22,13 @@ use crate::tools::cli::progress::Progress;
 use crate::tools::cli::stored::Stored;
 use crate::tools::cli::{Outcome, wrong_dir};
 use crate::tools::consumer::Consumer;
+use crate::tools::consumer::receivers::Receivers;
 use crate::tools::inspect::catalogue::Catalogue;
 use crate::tools::inspect::records::CataloguedRecord;
 use crate::tools::inspect::timeline::{Selector, Timeline};
 use crate::tools::inspect::{records, snapshot};
 use crate::tools::stdio;
+use std::collections::BTreeSet;
 
 const NANOS_PER_MILLI: u64 = 1_000_000;
 const MINUTE_MS: i64 = 60_000;
@@ -36,8 +39,8 @@ const RECENT_MS: [i64; 4] =
 const AHEAD_MS_MAX: i64 = 5_000;
 /// The interval between checks for new data with `--follow`.
 const FOLLOW_INTERVAL: Duration = Duration::from_millis(100);
-/// The same for Kafka, where a check sends a request to every broker.
-const KAFKA_FOLLOW_INTERVAL: Duration = Duration::from_millis(250);
+/// The same for URLs, where a check sends a request to every server.
+const REMOTE_FOLLOW_INTERVAL: Duration = Duration::from_millis(250);
 /// The number of those intervals between two checks for gaps.
 const INTERVALS_PER_GAP_CHECK: u64 = 100;
 
@@ -52,7 +55,9 @@ const INTERVALS_PER_GAP_CHECK: u64 = 100;
 /// the gaps in each client's records, and says if retention deletes records before they are read.
 ///
 /// Reading Kafka joins no consumer group and commits nothing. If a partition is unavailable for
-/// request.timeout (30s), the command exits with 2; with --follow, it keeps trying.
+/// request.timeout (30s), the command exits with 2; with --follow, it keeps trying. It does the
+/// same if a receiver does not answer, after printing what the others have. With a URL, reading
+/// stops about a minute after --until, and so omits a backlog that was stored later.
 ///
 /// Exits with 1 if some data is unreadable; run "logdrive verify" for details.
 #[derive(clap::Args)]
@@ -61,9 +66,10 @@ const INTERVALS_PER_GAP_CHECK: u64 = 100;
   logdrive cat logs --name shop --origin -n 20
   logdrive cat logs --search 'timeout|KeyError' -i
   logdrive cat logs --follow --where order=4711
+  logdrive cat receivers://logs1:9092,logs2:9092/app --since 10m
   logdrive cat kafka://broker:9092/app --since 10m")]
 pub(crate) struct Arguments {
-    /// Receiver data directories, or kafka:// URLs of topics, with any TLS and SASL options.
+    /// Receiver data directories, or receivers:// or kafka:// URLs with any TLS and SASL options.
     #[arg(required = true, value_name = "DIR|URL")]
     sources: Vec<PathBuf>,
     /// Only print records of this topic.
@@ -93,7 +99,7 @@ pub(crate) struct Arguments {
 enum Order {
     /// By timestamp.
     Time,
-    /// By process, then in logging order. Reads all data before printing. Not for Kafka.
+    /// By process, then in logging order. Reads all data before printing. Not for URLs.
     Process,
 }
 
@@ -118,10 +124,10 @@ pub(crate) fn run(arguments: &Arguments) -> Result<Outcome, Box<dyn Error>> {
         Stored::Topics(_) if topic.is_some() => {
             return Err("--topic is for directories; write kafka://BROKER/TOPIC".into());
         }
-        Stored::Topics(_) if arguments.order == Order::Process => {
-            return Err("--order process is for directories; Kafka is read in time order".into());
+        Stored::Topics(_) | Stored::Receivers(_) if arguments.order == Order::Process => {
+            return Err("--order process is for directories; URLs are read in time order".into());
         }
-        Stored::Topics(_) => {}
+        Stored::Topics(_) | Stored::Receivers(_) => {}
     }
     let shows_all = io::stdout().is_terminal() || arguments.filter.searches_whole_record();
     let format = arguments.format.unwrap_or(if shows_all { Format::Line } else { Format::Text });
@@ -157,12 +163,21 @@ fn report_skipped() {
     stdio::remark(format_args!("logdrive: some records were deleted before they could be read"));
 }
 
+fn report_early_stop() {
+    stdio::remark(format_args!(
+        "logdrive: stopped reading soon after --until; a later one also finds records that were \
+         delivered late"
+    ));
+}
+
 fn advise_if_empty(arguments: &Arguments, stored: &Stored<'_>, printer: &Printer<impl Write>) {
     let advice = match stored {
         Stored::Topics(_) if arguments.filter.needs_origin() => {
             Some("clients do not tell Kafka their name and host; use --where with an attribute")
         }
-        Stored::Topics(_) | Stored::Directories(_) => arguments.filter.advice(),
+        Stored::Topics(_) | Stored::Receivers(_) | Stored::Directories(_) => {
+            arguments.filter.advice()
+        }
     };
     if let Some(advice) = advice.filter(|_| !printer.has_records()) {
         stdio::remark(format_args!("logdrive: no stored record matches; {advice}"));
@@ -195,6 +210,7 @@ fn print_by_time(
     };
     let mut gaps = arguments.gap_report(stored)?;
     let mut reported = 0;
+    let mut reported_unreachable = Vec::new();
     let mut interval = 0;
     loop {
         let damaged = timeline.damaged();
@@ -205,6 +221,17 @@ fn print_by_time(
         printer.flush()?;
         if timeline.take_skipped() {
             report_skipped();
+        }
+        let unreachable = timeline.source().unreachable();
+        if !unreachable.is_empty() && !arguments.follow {
+            return Err(unreachable.join("; ").into());
+        }
+        for text in unreachable.iter().filter(|text| !reported_unreachable.contains(*text)) {
+            stdio::remark(format_args!("logdrive: {text}; still trying"));
+        }
+        reported_unreachable = unreachable;
+        if timeline.source().has_stopped_early() {
+            report_early_stop();
         }
         if interval == 0 {
             advise_if_empty(arguments, stored, printer);
@@ -218,7 +245,7 @@ fn print_by_time(
         }
         std::thread::sleep(match stored {
             Stored::Directories(_) => FOLLOW_INTERVAL,
-            Stored::Topics(_) => KAFKA_FOLLOW_INTERVAL,
+            Stored::Topics(_) | Stored::Receivers(_) => REMOTE_FOLLOW_INTERVAL,
         });
         timeline.rescan()?;
         while print_next(&mut timeline, &times, printer)? {}
@@ -254,13 +281,13 @@ fn print_last(
     print_stored(arguments, stored, times, printer)
 }
 
-/// Returns when a record was last stored, in Unix milliseconds. Kafka does not tell that.
+/// Returns when a record was last stored, in Unix milliseconds. A server does not tell that.
 fn last_write_ms(
     arguments: &Arguments,
     stored: &Stored<'_>,
     now_ms: i64,
 ) -> Result<i64, Box<dyn Error>> {
-    if let Stored::Topics(_) = stored {
+    if let Stored::Topics(_) | Stored::Receivers(_) = stored {
         return Ok(now_ms);
     }
     let files = snapshot::take(stored.dirs(), arguments.topic.as_deref())?;
@@ -277,12 +304,16 @@ fn print_stored(
     printer: &mut Printer<impl Write>,
 ) -> Result<Timeline, Box<dyn Error>> {
     let selector = arguments.filter.matcher()?.map(|it| Box::new(it) as Box<dyn Selector>);
+    let wanted = if arguments.follow { *times.start()..=i64::MAX } else { times.clone() };
     let mut timeline = match stored {
         Stored::Directories(dirs) => {
             Timeline::of(dirs, arguments.topic.as_deref(), *times.start(), selector)?
         }
+        Stored::Receivers(urls) => {
+            Timeline::new(Box::new(open_receivers(arguments, urls, wanted)?), selector)
+        }
         Stored::Topics(topics) => {
-            let mut consumer = Consumer::open(topics, *times.start())?;
+            let mut consumer = Consumer::open(topics, wanted)?;
             if arguments.follow {
                 consumer.wait_out_outages();
             }
@@ -295,6 +326,26 @@ fn print_stored(
         progress.show(|| timeline.progress());
     }
     Ok(timeline)
+}
+
+fn open_receivers(
+    arguments: &Arguments,
+    urls: &[Settings],
+    times: RangeInclusive<i64>,
+) -> Result<Receivers, Box<dyn Error>> {
+    let topics = match &arguments.topic {
+        Some(topic) => BTreeSet::from([topic.clone()]),
+        None => urls.iter().map(|settings| settings.topic.clone()).collect(),
+    };
+    let mut receivers = Receivers::open(urls, topics.clone(), times)?;
+
+    if !arguments.follow
+        && let Some(stored) = receivers.stored_topics()
+        && let Some(topic) = topics.difference(&stored).next()
+    {
+        return Err(format!("no receiver has the topic {topic}; check its name").into());
+    }
+    Ok(receivers)
 }
 
 /// Advances `timeline` by one step. Returns false if no records remain.

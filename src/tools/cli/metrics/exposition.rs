@@ -5,6 +5,7 @@ use std::fmt::Write as _;
 
 use crate::stats::delivery::Condition;
 use crate::stats::problem::ProblemKind;
+use crate::tools::cli::metrics::table::Table;
 
 /// The prefix of every metric name.
 const PREFIX: &str = "logdrive_";
@@ -45,6 +46,8 @@ pub(crate) struct Page {
     pub temporary_changes: BTreeSet<String>,
     /// The client's name for each name that is one of several destinations.
     pub clients: BTreeMap<String, String>,
+    /// What the status page shows in place of charts.
+    pub table: Option<Table>,
 }
 
 /// A value with its label names and values, as passed to [`Page::add`].

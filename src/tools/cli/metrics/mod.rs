@@ -6,6 +6,7 @@ mod exposition;
 pub(super) mod history;
 mod own;
 mod plot;
+pub(super) mod table;
 pub(super) mod web;
 
 use std::convert::Infallible;

@@ -92,11 +92,6 @@ const CHARTS: &[Chart] = &[
         metrics: &[("spool_bytes", "in the spool"), ("files_unread_bytes", "unread in files")],
     },
     Chart {
-        title: "Verified runs",
-        shown: Shown::Level,
-        metrics: &[("verify_runs", "all"), ("verify_silent_runs", "silent")],
-    },
-    Chart {
         title: "Free disk space in bytes",
         shown: Shown::Level,
         metrics: &[("disk_free_bytes", "free")],
@@ -131,13 +126,18 @@ pub(crate) fn render(history: &History, page: &Page, wall_nanos: u64) -> String 
     if charts.is_empty() {
         charts.push_str("<p>No logdrive processes found.</p>");
     }
+    let content = match &page.table {
+        Some(table) => table.html(),
+        None => format!("<main>{charts}</main>"),
+    };
+    let note = if page.table.is_some() { "Times" } else { "Up to one hour of history; times" };
     let (time, status) = (now.strftime("%F %T UTC"), status(page));
     format!(
         "<!DOCTYPE html><html lang=\"en\"><head><meta charset=\"utf-8\">\
          <meta name=\"viewport\" content=\"width=device-width\">\
          <meta http-equiv=\"refresh\" content=\"3\"><title>{title}</title><style>{STYLE}</style>\
-         </head><body><h1>{title} <small>{time}</small></h1>{status}<main>{charts}</main>\
-         <p><small>Up to one hour of history; times are in UTC. Prometheus metrics are at \
+         </head><body><h1>{title} <small>{time}</small></h1>{status}{content}\
+         <p><small>{note} are in UTC. Prometheus metrics are at \
          <a href=\"/metrics\">/metrics</a>.</small></p></body></html>"
     )
 }

@@ -109,6 +109,10 @@ impl Timeline {
         self.times = times;
     }
 
+    pub(crate) fn source(&self) -> &dyn Source {
+        &*self.source
+    }
+
     /// Returns when the data was last listed, in Unix milliseconds.
     pub(crate) fn listed_ms(&self) -> i64 {
         self.listed_ms

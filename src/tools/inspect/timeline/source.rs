@@ -23,6 +23,16 @@ pub(crate) trait Source {
 
     /// Returns the bytes read so far and the total.
     fn progress(&self) -> (u64, u64);
+
+    /// Returns whether it has left the batches that follow the requested times unread.
+    fn has_stopped_early(&self) -> bool {
+        false
+    }
+
+    /// Returns a message for each receiver that could not be read.
+    fn unreachable(&self) -> Vec<String> {
+        Vec::new()
+    }
 }
 
 /// A segment file, or a partition in Kafka.

@@ -1,26 +1,19 @@
 //! Finds the times at which all receivers were down. They cannot know of a run within such a time.
 
 use std::ops::Range;
-use std::path::PathBuf;
 
-use crate::storage::inspect::source::{self, SourceError};
 use crate::storage::segments::uptime;
 
-/// Returns those times since the first receiver of `dirs` started, in order. The last one ends at
-/// `i64::MAX` if they are still down at `now_ms`. The result is empty if a receiver is too old to
-/// record its uptime.
-pub(crate) fn of(dirs: &[PathBuf], now_ms: i64) -> Result<Vec<Range<i64>>, SourceError> {
+/// Returns those times since the first receiver started, in order, given when each one was up. The
+/// last one ends at `i64::MAX` if they are still down at `now_ms`.
+pub(crate) fn of(receivers: &[Vec<Range<i64>>], now_ms: i64) -> Vec<Range<i64>> {
     let mut uptimes = Vec::new();
-    for dir in dirs {
-        let mut of_dir = uptime::read(dir).map_err(source::error_at(dir))?;
-        if of_dir.is_empty() && !source::files(std::slice::from_ref(dir), None)?.is_empty() {
-            return Ok(Vec::new());
-        }
+    for mut own in receivers.iter().cloned() {
         // The last line of a running receiver lags behind.
-        if let Some(last) = of_dir.last_mut().filter(|it| it.end >= now_ms - uptime::PAUSE_MS_MAX) {
+        if let Some(last) = own.last_mut().filter(|it| it.end >= now_ms - uptime::PAUSE_MS_MAX) {
             last.end = last.end.max(now_ms);
         }
-        uptimes.extend(of_dir);
+        uptimes.extend(own);
     }
     uptimes.sort_unstable_by_key(|times| times.start);
     let mut downtimes = Vec::new();
@@ -34,7 +27,7 @@ pub(crate) fn of(dirs: &[PathBuf], now_ms: i64) -> Result<Vec<Range<i64>>, Sourc
     if up_until_ms < now_ms {
         downtimes.push(up_until_ms..i64::MAX);
     }
-    Ok(downtimes)
+    downtimes
 }
 
 /// Returns the time from which receivers were up for `uptime_ms` until `until_ms`.
@@ -58,7 +51,8 @@ mod tests {
         let dirs = roots.each_ref().map(|root| root.path().to_owned());
         uptime::UptimeWriter::new(&dirs[0]).write(1_000).unwrap();
         uptime::UptimeWriter::new(&dirs[1]).write(1_015).unwrap();
-        assert_eq!(of(&dirs, 1_200).unwrap(), []);
-        assert_eq!(of(&dirs, 9_000).unwrap().pop(), Some(1_015..i64::MAX));
+        let uptimes = dirs.map(|dir| uptime::read(&dir).unwrap());
+        assert_eq!(of(&uptimes, 1_200), []);
+        assert_eq!(of(&uptimes, 9_000).pop(), Some(1_015..i64::MAX));
     }
 }

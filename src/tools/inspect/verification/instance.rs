@@ -1,6 +1,6 @@
 //! Collects what was found of one instance, and judges it for a period.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::ops::Range;
 
 use crate::primitives::end::{End, EndKind};
@@ -10,12 +10,34 @@ use crate::primitives::lost_total::LostTotal;
 use crate::primitives::refused::Refused;
 use crate::tools::inspect::account::InstanceAccount;
 use crate::tools::inspect::ranges::{self, Ranges};
-use crate::tools::inspect::verification::profile::{Ending, Profile};
+use crate::tools::inspect::stretches::{Stretch, Stretches};
+use crate::tools::inspect::verification::grid::Grid;
+use crate::tools::inspect::verification::losses::Losses;
+use crate::tools::inspect::verification::profile::{Ending, GapStart, Profile};
 use crate::tools::inspect::verification::refusals::Refusals;
+use crate::tools::inspect::verification::series::{Series, Summary};
+use crate::tools::inspect::verification::source::Relevance;
 use crate::tools::inspect::verification::span::Span;
 use crate::tools::inspect::verification::statements::{self, Count, Statements};
-use crate::tools::inspect::verification::stretches::Stretches;
-use crate::tools::inspect::verification::{Period, TOLERANCE_MS, earliest};
+use crate::tools::inspect::verification::{Period, Scope, TOLERANCE_MS, earliest};
+
+/// The records whose timestamps are in one interval.
+#[derive(Clone, Copy)]
+struct Dated {
+    /// The lowest number, with the timestamp of that record.
+    first: Count,
+    /// The number after the highest, with the timestamp of the record before it.
+    end: Count,
+    batches: u64,
+}
+
+impl Summary for Dated {
+    fn merge(&mut self, other: &Self) {
+        self.first = self.first.min(other.first);
+        self.end = self.end.max(other.end);
+        self.batches += other.batches;
+    }
+}
 
 #[derive(Default)]
 pub(super) struct InstanceTally {
@@ -27,23 +49,20 @@ pub(super) struct InstanceTally {
     pub refusal_reports: BTreeSet<u64>,
     refusals: Refusals,
     statements: Statements,
-    batches: u64,
+    relevance: Relevance,
     received: Stretches,
-    lost: BTreeMap<Cause, Ranges>,
-    /// Those of `lost` whose report is dated in the period.
-    reported_in_period: Ranges,
-    /// The highest total and the highest end that the loss reports state for each cause.
-    totals: BTreeMap<Cause, LostTotal>,
+    /// The numbers that were found again, once for each time.
+    repeated: Vec<Range<u64>>,
+    /// How many of those ranges were found before the period last advanced.
+    old_repeated: usize,
+    dates: Series<Dated>,
+    losses: Losses,
     /// The times of the first and of the last end, watermark or report that concerns it.
     first_mentioned_ms: Option<i64>,
     mentioned_ms: Option<i64>,
-    /// The records that timestamps and loss reports place before the period. It never falls,
-    /// because they are forgotten.
+    /// The records that timestamps place before the period. It never falls, because they are
+    /// forgotten.
     dated_start: Option<Count>,
-    /// The lowest number of a record that is not dated before the period.
-    first_since: Option<u64>,
-    /// The number after the last record that is not dated after the period.
-    end_until: u64,
     /// The highest timestamp.
     last_ms: Option<i64>,
     /// The same, but no later than the record was stored.
@@ -55,7 +74,7 @@ pub(super) struct InstanceTally {
 }
 
 impl InstanceTally {
-    pub(super) fn add_end(&mut self, end: &End, period: Period) {
+    pub(super) fn add_end(&mut self, end: &End, relevance: Relevance, grid: &Grid) {
         // Only the instance's own process is sure to have its name and host.
         let is_own = end.kind == EndKind::Exact || end.time_ms.is_some();
         if self.name.is_empty() || is_own && !end.name.is_empty() {
@@ -63,38 +82,73 @@ impl InstanceTally {
             self.host.clone_from(&end.host);
         }
         self.note_mention(statements::time_of(end));
-        self.statements.add(end, period);
-        self.refusals.add_end(end, period);
+        self.relevance = self.relevance.max(relevance);
+        self.statements.add(end, grid);
+        self.refusals.add_end(end, grid);
     }
 
     /// Adds records that were stored by `stored_ms`. Returns how many are not ignored.
-    pub(super) fn add_span(&mut self, span: &Span, stored_ms: i64) -> u64 {
+    pub(super) fn add_span(&mut self, span: &Span, stored_ms: i64, grid: &Grid) -> u64 {
         let end = self.unless_frozen(span.records.end);
         if end <= span.records.start {
             return 0;
         }
+
+        self.relevance = Relevance::TheseTopics;
         let latest_ms = stored_ms.saturating_add(TOLERANCE_MS);
         self.is_ahead |=
             span.newest_ms > latest_ms || self.statements.were_accepted_before(end, span.newest_ms);
         let newest_ms = span.newest_ms.min(latest_ms);
         self.last_ms = self.last_ms.max(Some(span.newest_ms));
         self.newest_ms = self.newest_ms.max(Some(newest_ms));
-        self.first_since = self.first_since.into_iter().chain(span.first_since).min();
-        self.end_until = self.end_until.max(span.end_until);
-        if let Some(time_ms) = span.before_ms {
-            self.place_before(Count { records: span.first_since.unwrap_or(end), time_ms });
+
+        let first = Count { records: span.records.start, time_ms: span.first_ms };
+        let last = Count { records: end, time_ms: span.last_ms };
+        if span.interval_ms < grid.period.since_ms {
+            self.place_before(last, grid.period);
         }
-        let records = span.records.start.max(self.first_number())..end;
-        self.batches += u64::from(!records.is_empty());
-        self.received.add(records, newest_ms);
+        let records = first.records.max(self.first_number(grid.period))..end;
+        let batches = u64::from(!records.is_empty() && !span.is_continued);
+        self.dates.add(span.interval_ms, Dated { first, end: last, batches }, grid);
+
+        let stretch = Stretch { records, first_ms: span.first_ms, last_ms: newest_ms };
+        for repeated in self.received.add(stretch) {
+            match self.repeated[self.old_repeated..].last_mut() {
+                Some(known) if known.end == repeated.start => known.end = repeated.end,
+                Some(_) | None => self.repeated.push(repeated),
+            }
+        }
         end - span.records.start
     }
 
-    /// Places records before the period, unless their timestamp is older than it can be.
-    fn place_before(&mut self, dated: Count) {
+    /// Forgets the details of what precedes the period of `grid`.
+    pub(super) fn advance(&mut self, grid: &Grid) {
+        self.statements.advance(grid);
+        self.refusals.advance(grid);
+        for dated in self.dates.take_before(grid.period) {
+            // If its last records are mixed with those of the next interval, only the first counts.
+            self.place_before(dated.first, grid.period);
+            self.place_before(dated.end, grid.period);
+            self.dates.add(i64::MIN, Dated { batches: 0, ..dated }, grid);
+        }
+        self.dates.advance(grid);
+
+        let first = self.first_number(grid.period);
+        self.received.forget_below(first);
+        self.repeated.retain(|records| records.end > first);
+        self.old_repeated = self.repeated.len();
+        self.losses.advance(grid, first);
+        if self.expected.is_none() {
+            self.refusal_reports.retain(|number| *number >= first);
+        }
+    }
+
+    /// Places records before `period`, unless their timestamp is older than it can be.
+    fn place_before(&mut self, dated: Count, period: Period) {
         let latest_ms = dated.time_ms.saturating_add(TOLERANCE_MS);
-        let is_plausible = self.statements.start().is_none_or(|start| start.time_ms <= latest_ms)
-            && self.first_since.is_none_or(|first| dated.records <= first);
+        let later = self.dates.sum(|start_ms| start_ms >= period.since_ms);
+        let is_plausible = self.statements.start(period).is_none_or(|it| it.time_ms <= latest_ms)
+            && later.is_none_or(|later| dated.records <= later.first.records);
         if is_plausible {
             self.dated_start = self.dated_start.max(Some(dated));
             self.received.forget_below(dated.records);
@@ -107,30 +161,24 @@ impl InstanceTally {
         cause: Cause,
         records: Range<u64>,
         time_ms: i64,
-        period: Period,
+        grid: &Grid,
     ) {
-        let count = self.unless_frozen(records.end).saturating_sub(records.start);
-        if count == 0 {
-            return;
+        let records = records.start..self.unless_frozen(records.end);
+        if !records.is_empty() {
+            self.losses.add(cause, records, time_ms, grid);
+            self.note_mention(time_ms);
         }
-        self.lost.entry(cause).or_default().add(records.start, count);
-        if period.contains(time_ms) {
-            self.reported_in_period.add(records.start, count);
-        }
-        self.note_report(records.end, time_ms, period);
     }
 
-    pub(super) fn add_total(&mut self, mut lost: LostTotal, time_ms: i64, period: Period) {
+    pub(super) fn add_total(&mut self, mut lost: LostTotal, time_ms: i64, grid: &Grid) {
         lost.end = self.unless_frozen(lost.end);
-        let known = self.totals.entry(lost.cause).or_insert(lost);
-        known.total = known.total.max(lost.total);
-        known.end = known.end.max(lost.end);
-        self.note_report(lost.end, time_ms, period);
+        self.losses.add_total(lost, time_ms, grid);
+        self.note_mention(time_ms);
     }
 
     /// Adds the total of refused calls that a report at `time_ms` states.
-    pub(super) fn add_refused(&mut self, refused: Refused, time_ms: i64, period: Period) {
-        self.refusals.add_report(refused.reason, refused.total, time_ms, period);
+    pub(super) fn add_refused(&mut self, refused: Refused, time_ms: i64, grid: &Grid) {
+        self.refusals.add_report(refused.reason, refused.total, time_ms, grid);
         self.note_mention(time_ms);
     }
 
@@ -139,13 +187,13 @@ impl InstanceTally {
         self.mentioned_ms = self.mentioned_ms.max(Some(time_ms));
     }
 
-    fn note_report(&mut self, end: u64, time_ms: i64, period: Period) {
-        self.note_mention(time_ms);
-        if time_ms < period.since_ms {
-            // The records that follow may be much older than the report.
-            let dated = Count { records: end, time_ms: i64::MIN };
-            self.dated_start = self.dated_start.max(Some(dated));
-        }
+    /// Returns the time of the last record, statement or report that concerns it.
+    pub(super) fn active_ms(&self) -> Option<i64> {
+        self.mentioned_ms.max(self.newest_ms)
+    }
+
+    pub(super) fn has_ended(&self) -> bool {
+        self.statements.final_count().is_some()
     }
 
     /// From now on, records can fill gaps but cannot create new ones.
@@ -157,25 +205,25 @@ impl InstanceTally {
         self.frozen_end.map_or(end, |frozen| frozen.min(end))
     }
 
-    /// Returns the numbers that were found more than once, as disjoint ranges in ascending order.
+    /// Returns the numbers that were newly found again, as disjoint ranges in ascending order.
     pub(super) fn repeated(&self) -> Vec<Range<u64>> {
-        Ranges::of(self.received.repeated().iter().cloned()).coverage().covered
+        Ranges::of(self.repeated[self.old_repeated..].iter().cloned()).coverage().covered
     }
 
-    /// Returns the last count that precedes the period.
-    fn start(&self) -> Option<Count> {
-        self.statements.start().max(self.dated_start)
+    /// Returns the records that timestamps and loss reports place before `period`.
+    fn dated_start(&self, period: Period) -> Option<Count> {
+        // The records that follow a loss may be much older than its report.
+        let undated = |records| Count { records, time_ms: i64::MIN };
+        self.dated_start.max(self.losses.end_before(period).map(undated))
     }
 
-    fn first_number(&self) -> u64 {
-        self.start().map_or(0, |start| start.records)
+    fn first_number(&self, period: Period) -> u64 {
+        self.statements.start(period).max(self.dated_start(period)).map_or(0, |it| it.records)
     }
 
     /// Returns the number after the last record that was received or reported as lost.
     fn found_end(&self) -> u64 {
-        let listed = self.lost.values().filter_map(|lost| Some(lost.coverage().covered.pop()?.end));
-        let unlisted = self.totals.values().map(|total| total.end);
-        listed.chain(unlisted).fold(self.received.end(), u64::max)
+        self.received.end().max(self.losses.end())
     }
 
     /// Returns how many record numbers the instance is known to have used.
@@ -190,7 +238,7 @@ impl InstanceTally {
     /// includes such a report only if it was lost, so the other reports are added here.
     fn expected_end(&self) -> Option<u64> {
         let expected = self.expected?;
-        let lost = Vec::from_iter(self.lost.values().flat_map(|lost| lost.coverage().covered));
+        let lost = self.losses.listed();
         let is_kept = |number: &&u64| !lost.iter().any(|range| range.contains(*number));
         Some(expected.saturating_add(self.refusal_reports.iter().filter(is_kept).count() as u64))
     }
@@ -201,11 +249,13 @@ impl InstanceTally {
     }
 
     /// Returns the numbers of the records that may have been logged in the period.
-    fn numbers(&self) -> Range<u64> {
-        let first = self.first_number();
-        let Statements { within, after, .. } = self.statements;
+    fn numbers(&self, period: Period) -> Range<u64> {
+        let first = self.first_number(period);
+        let after = self.statements.first_after(period);
         let mut end = after.map_or(self.found_end().max(self.stated_end()), |after| after.records);
-        let certain = first.max(self.end_until).max(within.map_or(0, |within| within.records));
+        let dated = self.dates.sum(|start_ms| start_ms <= period.until_ms).map(|it| it.end);
+        let within = dated.max(self.statements.last_within(period));
+        let certain = first.max(within.map_or(0, |within| within.records));
         if self.uses_timestamps()
             && let Some(later) = self.received.first_from(certain)
         {
@@ -218,24 +268,31 @@ impl InstanceTally {
     /// placed where it was first mentioned.
     fn is_later(&self, period: Period) -> bool {
         let first_ms = match self.statements.first_ms {
-            None if self.last_ms.is_some() => return self.numbers().end == 0,
+            None if self.last_ms.is_some() => return self.numbers(period).end == 0,
             None => self.first_mentioned_ms,
             first_ms => first_ms,
         };
         first_ms > Some(period.until_ms)
     }
 
-    /// Returns whether the instance has ended or fallen silent before `period`.
-    fn is_past(&self, period: Period, alive_ms: i64) -> bool {
+    /// Returns whether the instance has ended before the period, or has been silent for too long.
+    fn is_past(&self, scope: &Scope<'_>) -> bool {
+        let period = scope.period;
         // The instance under which a sidecar counts lost files goes on after each of its ends.
-        if self.statements.ended_before >= Some(self.found_end().max(self.stated_end())) {
+        let end = self.found_end().max(self.stated_end());
+        if self.statements.final_count_before(period) >= Some(end) {
             return self.statements.heard_ms < Some(period.since_ms);
         }
-        self.heard_ms() < Some(alive_ms)
+        !self.was_alive(scope)
+            && !self.statements.is_open_since(scope.remembered_ms, period)
             && self.mentioned_ms < Some(period.since_ms)
-            && !self.statements.has_doubt
             && self.expected.is_none()
             && !period.is_all_time()
+    }
+
+    /// Returns whether its next watermark was not yet overdue at the start of the period.
+    fn was_alive(&self, scope: &Scope<'_>) -> bool {
+        self.heard_ms() >= Some(scope.alive_ms) || self.statements.has_doubt(scope.period)
     }
 
     /// Returns the time of its last record or watermark.
@@ -243,82 +300,143 @@ impl InstanceTally {
         self.statements.heard_ms.max(self.newest_ms.filter(|_| self.uses_timestamps()))
     }
 
-    /// Returns the result, or `None` if the instance has nothing to do with `period`. Its records
-    /// below `expired_end` have expired. It may have run if it was heard of since `alive_ms`.
+    /// Returns the result, or `None` if the instance has nothing to do with the period.
     pub(super) fn judge(
         &self,
         instance: InstanceId,
-        period: Period,
-        alive_ms: i64,
-        expired_end: u64,
+        scope: &Scope<'_>,
     ) -> Option<(InstanceAccount, Profile)> {
-        if period.since_ms > period.until_ms || self.is_later(period) {
+        let period = scope.period;
+        let is_elsewhere = self.relevance == Relevance::OtherTopics && self.expected.is_none();
+        if is_elsewhere || period.since_ms > period.until_ms || self.is_later(period) {
             return None;
         }
-        let is_past = self.is_past(period, alive_ms);
-        let numbers = if is_past { u64::MAX..u64::MAX } else { self.numbers() };
-        let absent = ranges::without(std::slice::from_ref(&numbers), self.received.ranges());
-        let account = self.account(instance, &numbers, &absent, expired_end);
+
+        let is_past = self.is_past(scope);
+        let numbers = if is_past { u64::MAX..u64::MAX } else { self.numbers(period) };
+        let mut absent = ranges::without(std::slice::from_ref(&numbers), self.received.ranges());
+        let expired = self.expired(instance, &absent, scope);
+        let mut account = self.account(instance, &numbers, &absent, &expired);
         let mut profile = self.profile(&account, numbers.start, period);
         if is_past {
             return (profile.lost_earlier > 0).then_some((account, profile));
         }
-        profile.is_silent = profile.ending != Ending::Known
-            && profile.heard_ms <= Some(period.until_ms)
-            || self.statements.has_damage;
-        profile.missing_after_ms = account.gaps.first().map(|gap| self.time_before(gap.start));
-        let mut until_ms = period.until_ms;
-        if account.lost > 0 || account.missing > 0 {
-            let first = absent.iter().find(|gap| gap.end > expired_end);
-            until_ms = until_ms.min(first.map_or(i64::MIN, |gap| self.time_before(gap.start)));
+
+        if scope.is_partial {
+            profile.unchecked = std::mem::take(&mut account.missing);
+            account.gaps.clear();
         }
-        if profile.is_silent {
-            until_ms = until_ms.min(profile.heard_ms.unwrap_or(i64::MIN));
+        let mut unexplained = account.gaps.first();
+        if scope.removed_before_ms.is_some() && account.deleted > 0 && !period.is_all_time() {
+            profile.unchecked = account.deleted;
+            unexplained = absent.first();
         }
-        if !profile.refused.is_empty() || self.statements.has_damage {
-            until_ms = i64::MIN;
-        }
-        profile.complete_until_ms = until_ms.max(period.since_ms);
-        let has_records = [account.batches, account.lost, account.missing] != [0; 3];
-        let is_present = match period.is_all_time() {
-            true => profile.is_silent,
-            false => {
-                profile.heard_ms >= Some(period.since_ms)
-                    || profile.is_silent
-                        && (self.statements.has_doubt || profile.heard_ms >= Some(alive_ms))
-            }
-        };
+        profile.first_gap = unexplained.map(|gap| self.gap_start(gap.start, period));
+
+        let is_present = self.judge_silence(&mut profile, scope);
+        ranges::take(&mut absent, &expired);
+        profile.complete_until_ms = self.complete_until_ms(&profile, absent.first(), period);
+
+        let counts = [account.batches, account.lost, account.missing, profile.unchecked];
         let has_findings = !profile.refused.is_empty() || profile.lost_earlier > 0;
-        let is_listed = has_records || is_present || has_findings || self.expected.is_some();
+        let is_listed = counts != [0; 4] || is_present || has_findings || self.expected.is_some();
         is_listed.then_some((account, profile))
     }
 
-    /// Returns the end of the last gap that may have begun before `time_ms`, or 0.
-    pub(super) fn absent_before(&self, time_ms: i64) -> u64 {
-        let absent = ranges::without(&[self.numbers()], self.received.ranges());
-        let early = absent.iter().take_while(|gap| self.time_before(gap.start) < time_ms);
-        early.last().map_or(0, |gap| gap.end)
+    /// Notes in `profile` whether it is silent. Returns whether it may have run in the period.
+    fn judge_silence(&self, profile: &mut Profile, scope: &Scope<'_>) -> bool {
+        let period = scope.period;
+        let is_silent = profile.ending != Ending::Known
+            && profile.heard_ms <= Some(period.until_ms)
+            || self.statements.has_damage(period);
+        if period.is_all_time() {
+            profile.is_silent = is_silent;
+            return is_silent;
+        }
+
+        let was_alive = self.was_alive(scope);
+        profile.is_silent = is_silent && scope.has_watermarks;
+        profile.has_unknown_tail = is_silent && !scope.has_watermarks;
+        profile.is_still_silent =
+            is_silent && !was_alive && self.statements.is_open_since(scope.remembered_ms, period);
+        profile.heard_ms >= Some(period.since_ms)
+            || is_silent && was_alive
+            || profile.is_still_silent
+    }
+
+    /// Returns [`Profile::complete_until_ms`], given the first records that are lost or missing.
+    fn complete_until_ms(
+        &self,
+        profile: &Profile,
+        gap: Option<&Range<u64>>,
+        period: Period,
+    ) -> i64 {
+        let heard_ms = profile.heard_ms.unwrap_or(period.since_ms);
+        if profile.is_still_silent {
+            return heard_ms;
+        }
+        if profile.unchecked > 0
+            || !profile.refused.is_empty()
+            || self.statements.has_damage(period)
+        {
+            return period.since_ms;
+        }
+
+        let mut until_ms = period.until_ms;
+        if let Some(gap) = gap {
+            until_ms = until_ms.min(self.time_before(gap.start, period));
+        }
+        if profile.is_silent || profile.has_unknown_tail {
+            until_ms = until_ms.min(heard_ms);
+        }
+        until_ms.max(period.since_ms)
+    }
+
+    /// Returns ranges that cover those of the `absent` records that retention may explain.
+    fn expired(
+        &self,
+        instance: InstanceId,
+        absent: &[Range<u64>],
+        scope: &Scope<'_>,
+    ) -> Vec<Range<u64>> {
+        if let Some(time_ms) = scope.removed_before_ms {
+            let is_early = |gap: &&Range<u64>| self.time_before(gap.start, scope.period) < time_ms;
+            return absent.iter().take_while(is_early).cloned().collect();
+        }
+        if absent.is_empty() {
+            return Vec::new();
+        }
+        scope.expired.records_of(instance, self.received.first_from(0).unwrap_or(u64::MAX))
     }
 
     /// Returns the latest time that is known to precede the `absent` record.
-    fn time_before(&self, absent: u64) -> i64 {
-        let start = self.statements.start().map(|start| start.time_ms);
-        let dated = self.received.time_before(absent).or(self.dated_start.map(|it| it.time_ms));
+    fn time_before(&self, absent: u64, period: Period) -> i64 {
+        let start = self.statements.start(period).map(|start| start.time_ms);
+        let dated_start = self.dated_start(period).map(|start| start.time_ms);
+        let dated = self.received.time_before(absent).or(dated_start);
         start.max(dated.filter(|_| !self.is_ahead)).unwrap_or(i64::MIN)
     }
 
+    fn gap_start(&self, absent: u64, period: Period) -> GapStart {
+        let before = self.dates.before(period).filter(|it| it.end.records <= absent);
+        let dated_ms = self.received.time_before(absent).or(before.map(|it| it.end.time_ms));
+        GapStart {
+            logged_after_ms: self.time_before(absent, period),
+            dated_after_ms: dated_ms.unwrap_or(i64::MIN),
+        }
+    }
+
     fn profile(&self, account: &InstanceAccount, first: u64, period: Period) -> Profile {
-        let reported = self.reported_in_period.coverage().covered;
+        let after_ms = self.statements.first_after(period).map(|after| after.time_ms);
         Profile {
             name: self.name.clone(),
             host: self.host.clone(),
             last_ms: self.last_ms,
             ending: self.ending(account, period),
-            refused: self.refusals.counts(),
+            refused: self.refusals.counts(period, after_ms),
             heard_ms: self.heard_ms(),
-            is_ahead: self.is_ahead,
             has_watermarks: self.statements.heard_ms.is_some(),
-            lost_earlier: ranges::count_within(&reported, &(0..first)),
+            lost_earlier: self.losses.earlier(first, period),
             complete_until_ms: period.until_ms,
             ..Profile::default()
         }
@@ -326,9 +444,12 @@ impl InstanceTally {
 
     fn ending(&self, account: &InstanceAccount, period: Period) -> Ending {
         // A process that was restored from a snapshot can go on after its copy has ended.
-        let has_gone_on = self.found_end().max(self.stated_end()) > self.statements.records;
+        let has_gone_on =
+            Some(self.found_end().max(self.stated_end())) > self.statements.final_count();
         match self.statements.kind {
-            Some(EndKind::Damaged) if period.is_all_time() || self.statements.has_damage => {
+            Some(EndKind::Damaged)
+                if period.is_all_time() || self.statements.has_damage(period) =>
+            {
                 Ending::RingsLost
             }
             _ if account.expected.is_some() && account.beyond == 0 => Ending::Known,
@@ -344,32 +465,22 @@ impl InstanceTally {
         instance: InstanceId,
         numbers: &Range<u64>,
         absent: &[Range<u64>],
-        expired_end: u64,
+        expired: &[Range<u64>],
     ) -> InstanceAccount {
         let mut gaps = absent.to_vec();
-        let mut causes = BTreeMap::new();
-        for (cause, lost) in &self.lost {
-            let rest = ranges::without(&gaps, lost.coverage().covered);
-            causes.insert(*cause, ranges::count(&gaps) - ranges::count(&rest));
-            gaps = rest;
-        }
-        let deleted = ranges::take_oldest(&mut gaps, u64::MAX, expired_end);
-        // Lost records of which the reports state only the count are taken to be the oldest.
-        let mut totals = Vec::from_iter(self.totals.values());
-        totals.sort_by_key(|total| total.end);
-        for LostTotal { cause, total, end, .. } in totals {
-            let listed = self.lost.get(cause).map_or(0, |lost| lost.coverage().unique);
-            let unlisted = ranges::take_oldest(&mut gaps, total.saturating_sub(listed), *end);
-            *causes.entry(*cause).or_default() += unlisted;
-        }
+        let mut causes = self.losses.take_listed(&mut gaps);
+        let deleted = ranges::take(&mut gaps, expired);
+        self.losses.take_unlisted(&mut gaps, &mut causes);
         causes.retain(|_, records| *records > 0);
+
+        let batches: u64 = self.dates.iter().map(|dated| dated.batches).sum();
         let found = numbers.end - numbers.start - ranges::count(absent);
         let reports = self.refusal_reports.range(numbers.clone()).count() as u64;
         InstanceAccount {
             instance,
-            batches: if found > 0 { self.batches } else { 0 },
+            batches: if found > 0 { batches.max(1) } else { 0 },
             records: found.saturating_sub(reports),
-            duplicates: ranges::count_within(self.received.repeated(), numbers),
+            duplicates: ranges::count_within(&self.repeated, numbers),
             lost: causes.values().sum(),
             causes: causes.into_iter().collect(),
             deleted,

@@ -11,6 +11,15 @@ pub(crate) enum Ending {
     Known,
 }
 
+/// Where to search for some absent records. Times are Unix milliseconds.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct GapStart {
+    /// The latest time that is known to precede them.
+    pub logged_after_ms: i64,
+    /// The timestamp of the last record before them that was found.
+    pub dated_after_ms: i64,
+}
+
 /// Whose an instance is, when it last logged, and how it ended. Times are Unix milliseconds.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Profile {
@@ -26,16 +35,19 @@ pub(crate) struct Profile {
     /// The time of its last record or watermark.
     pub heard_ms: Option<i64>,
     pub has_watermarks: bool,
-    /// Whether it has records that are dated later than they were logged.
-    pub is_ahead: bool,
     /// Whether it may have logged more in the period than is known.
     pub is_silent: bool,
-    /// Replaces `is_silent` for a period in Kafka, where ended and idle runs look the same.
+    /// Whether it is silent only because it has not been heard of since an earlier period.
+    pub is_still_silent: bool,
+    /// Replaces `is_silent` for a period in Kafka without watermarks, where every ended or idle run
+    /// would be silent.
     pub has_unknown_tail: bool,
     /// All that it logged from the start of the period up to this time is stored.
     pub complete_until_ms: i64,
-    /// The latest time that is known to precede its first missing record.
-    pub missing_after_ms: Option<i64>,
+    /// Its first records that are missing or unchecked.
+    pub first_gap: Option<GapStart>,
+    /// The number of absent records that Kafka may have removed, or an unread receiver may have.
+    pub unchecked: u64,
     /// The number of records from before the period whose loss was reported in it.
     pub lost_earlier: u64,
 }

@@ -6,19 +6,25 @@ use std::path::PathBuf;
 use crate::batch::{HEADER_BYTES, Header};
 use crate::storage::segments::Piece;
 use crate::tools::inspect::account::Damage;
+use crate::tools::inspect::verification::Period;
 use crate::tools::inspect::verification::collisions::Spans;
 use crate::tools::inspect::verification::tally::{Place, Tally};
 
-const INVALID: &str = "invalid header or CRC";
+/// Damage, and the times of the batches around it. It concerns only the periods between them: if it
+/// has cost records of another one, they are missing.
+struct DatedDamage {
+    damage: Damage,
+    after_ms: i64,
+    before_ms: Option<i64>,
+}
 
 pub(super) struct SegmentCheck {
     path: PathBuf,
     next_offset: i64,
-    /// Whether some batch is dated in the period or later. Until then, damage precedes the period.
-    has_reached_period: bool,
-    /// Whether the last batch is dated after the period.
-    has_left_period: bool,
-    pub damaged: Vec<Damage>,
+    /// The highest timestamp so far, and the first one of the last batch.
+    newest_ms: i64,
+    last_ms: i64,
+    damaged: Vec<DatedDamage>,
     /// The numbers that it has of each instance, or `None` if they were too many to remember.
     pub spans: Option<Spans>,
 }
@@ -28,8 +34,8 @@ impl SegmentCheck {
         Self {
             path,
             next_offset: 0,
-            has_reached_period: false,
-            has_left_period: false,
+            newest_ms: i64::MIN,
+            last_ms: i64::MIN,
             damaged: Vec::new(),
             spans: Some(Spans::new()),
         }
@@ -51,14 +57,14 @@ impl SegmentCheck {
             }
             Piece::Block { block, positions } => {
                 let Some(batches) = block.decompress() else {
-                    return self.add_damage(positions.clone(), INVALID.to_owned());
+                    return self.add_damage(positions.clone(), Damage::INVALID.to_owned());
                 };
                 for (position, header, body) in batches.within(positions.clone()) {
                     self.add_batch(position, header, body, place, tally);
                 }
             }
             Piece::Damaged(end) | Piece::Torn(end) => {
-                self.add_damage(position..*end, INVALID.to_owned())
+                self.add_damage(position..*end, Damage::INVALID.to_owned())
             }
         }
     }
@@ -71,8 +77,8 @@ impl SegmentCheck {
         place: Place,
         tally: &mut Tally,
     ) {
-        self.has_reached_period |= header.max_timestamp >= tally.period().since_ms;
-        self.has_left_period = header.base_timestamp > tally.period().until_ms;
+        self.newest_ms = self.newest_ms.max(header.max_timestamp);
+        self.last_ms = header.base_timestamp;
         let positions = position..position + (HEADER_BYTES + header.body_bytes()) as u64;
         if header.base_offset < self.next_offset {
             let problem = format!("offset {} comes after {}", header.base_offset, self.next_offset);
@@ -88,15 +94,26 @@ impl SegmentCheck {
                 *known = known.start.min(span.records.start)..known.end.max(span.records.end);
             }
         }
-        // If the damage has cost records of the period nevertheless, they are missing.
-        if !self.has_reached_period {
-            self.damaged.clear();
+        for dated in self.damaged.iter_mut().rev().take_while(|it| it.before_ms.is_none()) {
+            dated.before_ms = Some(self.newest_ms);
         }
     }
 
     fn add_damage(&mut self, positions: Range<u64>, problem: String) {
-        if !self.has_left_period {
-            self.damaged.push(Damage::at(&self.path, positions, problem));
-        }
+        let damage = Damage::at(&self.path, positions, problem);
+        self.damaged.push(DatedDamage { damage, after_ms: self.last_ms, before_ms: None });
+    }
+
+    /// Adds a batch whose records differ from their duplicates.
+    pub(super) fn add_collision(&mut self, damage: Damage) {
+        self.damaged.push(DatedDamage { damage, after_ms: i64::MIN, before_ms: None });
+    }
+
+    pub(super) fn damage_in(&self, period: Period) -> impl Iterator<Item = Damage> {
+        let overlaps = move |dated: &&DatedDamage| {
+            dated.after_ms <= period.until_ms
+                && dated.before_ms.is_none_or(|before_ms| before_ms >= period.since_ms)
+        };
+        self.damaged.iter().filter(overlaps).map(|dated| dated.damage.clone())
     }
 }

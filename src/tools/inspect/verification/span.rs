@@ -1,46 +1,39 @@
-//! Consecutive records of one instance in one batch, and where their timestamps lie in a period.
+//! Consecutive records of one instance in one batch, whose timestamps are in one interval.
 
 use std::ops::Range;
 
 use crate::primitives::ids::InstanceId;
-use crate::tools::inspect::verification::Period;
 
 pub(super) struct Span {
     pub instance: InstanceId,
     pub records: Range<u64>,
-    /// The highest timestamp, in Unix milliseconds.
+    /// The start of the interval, in Unix milliseconds.
+    pub interval_ms: i64,
+    /// The timestamps of the first and of the last record, and the highest one.
+    pub first_ms: i64,
+    pub last_ms: i64,
     pub newest_ms: i64,
-    /// The number of the first record that is not dated before the period.
-    pub first_since: Option<u64>,
-    /// The timestamp of the last record before that one.
-    pub before_ms: Option<i64>,
-    /// The number after the last record that is not dated after the period, or 0.
-    pub end_until: u64,
+    /// Whether the batch goes on in another interval.
+    pub is_continued: bool,
 }
 
 impl Span {
-    pub(super) fn new(instance: InstanceId, first: u64) -> Self {
+    pub(super) fn new(instance: InstanceId, first: u64, time_ms: i64, interval_ms: i64) -> Self {
         Self {
             instance,
             records: first..first,
-            newest_ms: i64::MIN,
-            first_since: None,
-            before_ms: None,
-            end_until: 0,
+            interval_ms,
+            first_ms: time_ms,
+            last_ms: time_ms,
+            newest_ms: time_ms,
+            is_continued: false,
         }
     }
 
     /// Adds the next record.
-    pub(super) fn push(&mut self, time_ms: i64, period: Period) {
-        if time_ms >= period.since_ms {
-            self.first_since.get_or_insert(self.records.end);
-        } else if self.first_since.is_none() {
-            self.before_ms = Some(time_ms);
-        }
+    pub(super) fn push(&mut self, time_ms: i64) {
         self.records.end = self.records.end.saturating_add(1);
+        self.last_ms = time_ms;
         self.newest_ms = self.newest_ms.max(time_ms);
-        if time_ms <= period.until_ms {
-            self.end_until = self.records.end;
-        }
     }
 }

@@ -2,7 +2,9 @@
 //! repeatedly.
 
 use crate::primitives::end::{End, EndKind};
-use crate::tools::inspect::verification::{Period, TOLERANCE_MS, earliest};
+use crate::tools::inspect::verification::grid::Grid;
+use crate::tools::inspect::verification::series::{Extremes, Series};
+use crate::tools::inspect::verification::{CLOCK_LEAD_MS_MAX, Period, TOLERANCE_MS, earliest};
 
 /// The records below this number were accepted before this time, and the others after it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -19,18 +21,18 @@ pub(super) struct Statements {
     pub records: u64,
     /// The instance has accepted no record before this time.
     pub first_ms: Option<i64>,
-    /// The last count before the period, the last one in it, and the first one after it.
-    pub before: Option<Count>,
-    pub within: Option<Count>,
-    pub after: Option<Count>,
     /// When the instance itself last stated its count.
     pub heard_ms: Option<i64>,
-    /// Whether a statement that arrived in the period leaves open what it has logged since.
-    pub has_doubt: bool,
-    /// Whether its rings were found damaged in the period.
-    pub has_damage: bool,
-    /// The count with which it had ended before the period.
-    pub ended_before: Option<u64>,
+    /// The time of its last watermark, and of the last end that is not open.
+    watermark_ms: Option<i64>,
+    ended_ms: Option<i64>,
+    counts: Series<Extremes<Count>>,
+    /// The counts with which it has ended.
+    final_counts: Series<Extremes<u64>>,
+    /// The statements that leave open what it has logged since.
+    doubts: Series<()>,
+    /// The statements that its rings were damaged.
+    damage: Series<()>,
 }
 
 /// Returns a time by which `end` was true. A client's clock that runs ahead proves nothing.
@@ -44,7 +46,7 @@ pub(super) fn is_count(end: &End) -> bool {
 }
 
 impl Statements {
-    pub(super) fn add(&mut self, end: &End, period: Period) {
+    pub(super) fn add(&mut self, end: &End, grid: &Grid) {
         let time_ms = time_of(end);
         self.kind = self.kind.max(Some(end.kind));
         self.records = self.records.max(end.records);
@@ -53,38 +55,78 @@ impl Statements {
         if end.time_ms.is_some() {
             self.heard_ms = self.heard_ms.max(Some(time_ms));
         }
-        if period.contains(time_ms) {
-            self.has_doubt |= !is_count(end);
-            self.has_damage |= end.kind == EndKind::Damaged;
+
+        if end.is_watermark() {
+            self.watermark_ms = self.watermark_ms.max(Some(time_ms));
+            // It is running, even if its clock is behind.
+            if let Some(received_ms) = end.received_ms {
+                self.doubts.add(received_ms, (), grid);
+            }
+        } else if end.kind != EndKind::Open {
+            self.ended_ms = self.ended_ms.max(Some(time_ms));
         }
-        // It is running, even if its clock is behind.
-        self.has_doubt |=
-            end.is_watermark() && end.received_ms.is_some_and(|it| period.contains(it));
-        let is_before = time_ms < period.since_ms;
-        if is_before && matches!(end.kind, EndKind::Exact | EndKind::Cut) {
-            self.ended_before = self.ended_before.max(Some(end.records));
+
+        match end.kind {
+            EndKind::Exact | EndKind::Cut => {
+                self.final_counts.add(time_ms, Extremes::of(end.records), grid);
+            }
+            EndKind::Damaged => self.damage.add(time_ms, (), grid),
+            EndKind::Open => {}
         }
-        if !is_count(end) {
-            return;
-        }
-        let count = Count { records: end.records, time_ms };
-        if is_before {
-            self.before = self.before.max(Some(count));
-        } else if time_ms <= period.until_ms {
-            self.within = self.within.max(Some(count));
+        if is_count(end) {
+            self.counts.add(time_ms, Extremes::of(Count { records: end.records, time_ms }), grid);
         } else {
-            self.after = Some(self.after.map_or(count, |after| after.min(count)));
+            self.doubts.add(time_ms, (), grid);
         }
     }
 
+    pub(super) fn advance(&mut self, grid: &Grid) {
+        self.counts.advance(grid);
+        self.final_counts.advance(grid);
+        self.doubts.advance(grid);
+        self.damage.advance(grid);
+    }
+
     /// Returns the last count that is known to precede the period's records.
-    pub(super) fn start(&self) -> Option<Count> {
-        self.before.or(self.first_ms.map(|time_ms| Count { records: 0, time_ms }))
+    pub(super) fn start(&self, period: Period) -> Option<Count> {
+        let before = self.counts.before(period).map(|counts| counts.highest);
+        before.or(self.first_ms.map(|time_ms| Count { records: 0, time_ms }))
+    }
+
+    pub(super) fn last_within(&self, period: Period) -> Option<Count> {
+        self.counts.within(period).map(|counts| counts.highest)
+    }
+
+    pub(super) fn first_after(&self, period: Period) -> Option<Count> {
+        self.counts.after(period).map(|counts| counts.lowest)
+    }
+
+    pub(super) fn final_count(&self) -> Option<u64> {
+        self.final_counts.iter().map(|counts| counts.highest).max()
+    }
+
+    pub(super) fn final_count_before(&self, period: Period) -> Option<u64> {
+        self.final_counts.before(period).map(|counts| counts.highest)
+    }
+
+    pub(super) fn has_doubt(&self, period: Period) -> bool {
+        self.doubts.within(period).is_some()
+    }
+
+    pub(super) fn has_damage(&self, period: Period) -> bool {
+        self.damage.within(period).is_some()
+    }
+
+    /// Returns whether it has sent a watermark since `time_ms`, and no end followed before `period`.
+    pub(super) fn is_open_since(&self, time_ms: i64, period: Period) -> bool {
+        let Some(watermark_ms) = self.watermark_ms else { return false };
+        let following = watermark_ms.saturating_sub(CLOCK_LEAD_MS_MAX)..period.since_ms;
+        watermark_ms >= time_ms && !self.ended_ms.is_some_and(|it| following.contains(&it))
     }
 
     /// Returns whether the records below `end` were accepted well before `time_ms`.
     pub(super) fn were_accepted_before(&self, end: u64, time_ms: i64) -> bool {
-        let mut counts = [self.before, self.within, self.after].into_iter().flatten();
+        let mut counts = self.counts.iter().flat_map(|counts| [counts.lowest, counts.highest]);
         counts.any(|it| end <= it.records && it.time_ms < time_ms.saturating_sub(TOLERANCE_MS))
     }
 }

@@ -6,12 +6,15 @@ use std::path::PathBuf;
 use crate::primitives::clock::UtcMillis;
 use crate::primitives::plural::counted;
 use crate::storage::inspect::source::SourceError;
-use crate::tools::inspect::verification::directories::{Request, Verifier};
+use crate::tools::inspect::verification::Period;
+use crate::tools::inspect::verification::directories::Directories;
 use crate::tools::inspect::verification::findings::{Findings, Verdict};
-use crate::tools::inspect::verification::{Period, downtime};
+use crate::tools::inspect::verification::pauses::Pause;
+use crate::tools::inspect::verification::verifier::{Request, Verifier};
 
 /// Scripts compare this line. It is used only if nothing limits the verdict.
 pub(crate) const ALL_CLEAR: &str = "complete: nothing missing, nothing damaged";
+const NO_WATERMARKS: &str = "without watermarks.topic";
 
 /// Verifies `dirs` for the period `times_ms` without waiting, and returns the line.
 ///
@@ -19,11 +22,9 @@ pub(crate) const ALL_CLEAR: &str = "complete: nothing missing, nothing damaged";
 /// When a directory or file cannot be read.
 pub fn of_period(dirs: &[PathBuf], times_ms: Range<i64>) -> Result<Option<String>, SourceError> {
     let period = Period { since_ms: times_ms.start, until_ms: times_ms.end };
-    let request = Request { dirs, period, expected: &[], name: None };
-    let verifier = Verifier::read(request, &mut |_read, _all| {})?;
-    let mut judgement = verifier.judge()?;
-    verifier.add_damage(&mut judgement)?;
-    Ok(line(&Findings::new(judgement, downtime::of(dirs, period.until_ms)?, None)))
+    let mut verifier = Verifier::new(Box::new(Directories::new(dirs)), Request::default());
+    verifier.read(period, period.until_ms, &mut |_read, _all| {})?;
+    Ok(line(&Findings::new(verifier.conclude()?, None)))
 }
 
 /// Returns the line, or `None` if there was nothing to verify.
@@ -51,6 +52,17 @@ pub(crate) fn line(findings: &Findings) -> Option<String> {
         (0, refused) => parts.push(format!("{} REFUSED", records_were(refused))),
         (lost, refused) => parts.push(format!("{} LOST and {refused} REFUSED", records_were(lost))),
     }
+    if let Some((_, problem)) = findings.unreachable().next() {
+        let names = Vec::from_iter(findings.unreachable().map(|(name, _)| name));
+        parts.push(format!("cannot read {} ({problem})", names.join(", ")));
+    }
+    match &findings.pauses[..] {
+        [] => {}
+        [only] => parts.push(pause(only)),
+        [first, rest @ ..] => {
+            parts.push(format!("{}; {}", pause(first), counted(rest.len() as u64, "more pause")));
+        }
+    }
     if findings.silent() > 0 {
         parts.push(silence(findings));
     }
@@ -75,6 +87,15 @@ pub(crate) fn downtime(times: &Range<i64>) -> String {
     }
 }
 
+pub(crate) fn pause(pause: &Pause) -> String {
+    let since = UtcMillis(pause.since_ms);
+    let times = match pause.until_ms.map(UtcMillis) {
+        Some(until) => format!("from {since} to {until}"),
+        None => format!("since {since}"),
+    };
+    format!("the sidecar on {} may not have read what was written {times}", pause.host)
+}
+
 fn complete(findings: &Findings) -> String {
     let limit = match &findings.downtimes[..] {
         [] => String::new(),
@@ -85,7 +106,10 @@ fn complete(findings: &Findings) -> String {
         let until = UtcMillis(findings.period.until_ms);
         format!("complete up to {until}: {}{limit}", scope(findings))
     } else if limit.is_empty() {
-        ALL_CLEAR.to_owned()
+        match findings.expired_ms.map(UtcMillis) {
+            Some(time) => format!("{ALL_CLEAR} since {time}"),
+            None => ALL_CLEAR.to_owned(),
+        }
     } else {
         format!("complete: {}{limit}", scope(findings))
     }
@@ -102,18 +126,19 @@ fn complete_in_kafka(findings: &Findings) -> String {
     }
     let times = format!("{from} up to {}", UtcMillis(findings.period.until_ms));
     match findings.unknown_tails() {
-        0 => format!("complete{times}: no gaps {scope}"),
+        0 if findings.store.has_watermarks() => format!("complete{times}: no gaps {scope}"),
+        0 => format!("complete{times}: no gaps {scope}; {NO_WATERMARKS}, others cannot be known"),
         count => format!("no gaps{times} {scope}; {}", unknown_tails(count)),
     }
 }
 
 fn unknown_tails(count: u64) -> String {
-    format!("the tail of {} cannot be known in Kafka", counted(count, "run"))
+    format!("{NO_WATERMARKS}, the tail of {} cannot be known in Kafka", counted(count, "run"))
 }
 
 fn silence(findings: &Findings) -> String {
     let silent = findings.silent();
-    if findings.is_kafka() {
+    if !findings.store.has_watermarks() {
         return unknown_tails(silent);
     }
     let all = findings.account.instances.len() as u64;

@@ -14,12 +14,20 @@ use crate::primitives::refused::{self, Refused};
 use crate::record::line;
 use crate::tools::inspect::account::Account;
 use crate::tools::inspect::duplicates::{ForeignBatchId, SeenRecords};
-use crate::tools::inspect::expired::Expired;
 use crate::tools::inspect::survey::{self, Owner, SurveyError};
 use crate::tools::inspect::verification::collisions::Repeated;
+use crate::tools::inspect::verification::grid::Grid;
 use crate::tools::inspect::verification::instance::InstanceTally;
+use crate::tools::inspect::verification::pauses::Pauses;
+use crate::tools::inspect::verification::profile::Profile;
+use crate::tools::inspect::verification::series::Series;
+use crate::tools::inspect::verification::source::Relevance;
 use crate::tools::inspect::verification::span::Span;
-use crate::tools::inspect::verification::{Judgement, Period};
+use crate::tools::inspect::verification::totals::Totals;
+use crate::tools::inspect::verification::{Period, Scope};
+
+/// The most instances outside the period that are kept, in case they go on. Each takes about 1 KiB.
+const UNLISTED_MAX: usize = 1 << 15;
 
 /// Where a batch was read.
 #[derive(Clone, Copy)]
@@ -31,10 +39,9 @@ pub(crate) struct Place {
 }
 
 pub(crate) struct Tally {
-    period: Period,
-    alive_ms: i64,
-    /// The counts of all that was read. It has no instances.
-    totals: Account,
+    grid: Grid,
+    totals: Series<Totals>,
+    pub(super) pauses: Pauses,
     instances: HashMap<InstanceId, Box<InstanceTally>>,
     /// The recent batches of other producers.
     foreign: SeenRecords,
@@ -46,15 +53,15 @@ pub(crate) struct Tally {
 
 impl Tally {
     /// `expected` lists instances with the total number of records that each one logged.
-    pub(crate) fn new(period: Period, expected: &[(InstanceId, u64)]) -> Self {
+    pub(super) fn new(grid: Grid, expected: &[(InstanceId, u64)]) -> Self {
         let mut instances = HashMap::<_, Box<InstanceTally>>::new();
         for (instance, records) in expected {
             instances.entry(*instance).or_default().expected = Some(*records);
         }
         Self {
-            period,
-            alive_ms: period.since_ms,
-            totals: Account::default(),
+            grid,
+            totals: Series::default(),
+            pauses: Pauses::default(),
             instances,
             foreign: SeenRecords::default(),
             is_frozen: false,
@@ -63,13 +70,45 @@ impl Tally {
         }
     }
 
-    /// An instance without an end that was heard of since `time_ms` may have run in the period.
-    pub(super) fn assume_alive_since(&mut self, time_ms: i64) {
-        self.alive_ms = time_ms;
+    pub(crate) fn period(&self) -> Period {
+        self.grid.period
     }
 
-    pub(crate) fn period(&self) -> Period {
-        self.period
+    pub(crate) fn now_ms(&self) -> i64 {
+        self.grid.now_ms
+    }
+
+    pub(super) fn set_now(&mut self, now_ms: i64) {
+        self.grid.now_ms = now_ms;
+    }
+
+    /// Moves the period towards `wanted`, and forgets the details of what then precedes it.
+    pub(super) fn advance(&mut self, wanted: Period, now_ms: i64) {
+        self.set_now(now_ms);
+        self.grid.advance(wanted);
+
+        self.totals.take_before(self.grid.period);
+        self.totals.advance(&self.grid);
+        for of in self.instances.values_mut() {
+            of.advance(&self.grid);
+        }
+    }
+
+    /// Bounds the number of instances that neither `account` has, nor a later period will have.
+    pub(super) fn forget_unlisted(&mut self, account: &Account) {
+        let mut unlisted = Vec::new();
+        for (instance, of) in &self.instances {
+            let listed = account.instances.binary_search_by_key(instance, |it| it.instance);
+            let is_recent = of.active_ms() >= Some(self.grid.period.since_ms);
+            if listed.is_err() && !(is_recent && self.grid.moves_until()) {
+                unlisted.push((!of.has_ended(), of.active_ms(), *instance));
+            }
+        }
+
+        unlisted.sort_unstable();
+        for (_, _, instance) in unlisted.iter().rev().skip(UNLISTED_MAX) {
+            self.instances.remove(instance);
+        }
     }
 
     /// Returns whether anything was found of `instance`, in the period or not.
@@ -84,10 +123,14 @@ impl Tally {
         }
     }
 
-    pub(crate) fn add_end(&mut self, end: &End) {
-        let period = self.period;
-        if let Some(of) = self.instance(end.instance) {
-            of.add_end(end, period);
+    pub(super) fn add_end(&mut self, end: &End, relevance: Relevance) {
+        let grid = self.grid;
+        if end.is_pause() {
+            if relevance != Relevance::OtherTopics {
+                self.pauses.add(end);
+            }
+        } else if let Some(of) = self.instance(end.instance) {
+            of.add_end(end, relevance, &grid);
         }
     }
 
@@ -111,20 +154,25 @@ impl Tally {
             }
         })?;
         self.scratch = scratch;
-        let mut records = 0;
+
+        let bytes = (HEADER_BYTES + header.body_bytes()) as u64;
+        let mut totals = Totals { batches: 1, bytes, ..Totals::default() };
         for span in &self.spans {
             if let Some(of) = self.instances.get_mut(&span.instance) {
-                records += of.add_span(span, place.stored_ms);
+                totals.records += of.add_span(span, place.stored_ms, &self.grid);
             }
         }
         if foreign_records > 0 && !self.is_frozen {
-            records += foreign_records;
-            self.add_foreign(header, foreign_records, place);
+            totals.records += foreign_records;
+            totals.foreign_batches = 1;
+            let id = ForeignBatchId::of(header, 0, place.partition);
+            match id.is_none_or(|id| self.foreign.is_fresh(id)) {
+                true => totals.foreign_records = foreign_records,
+                false => totals.foreign_duplicates = 1,
+            }
         }
-        if records > 0 || !self.is_frozen {
-            self.totals.batches += 1;
-            self.totals.records += records;
-            self.totals.bytes += (HEADER_BYTES + header.body_bytes()) as u64;
+        if totals.records > 0 || !self.is_frozen {
+            self.totals.add(header.max_timestamp, totals, &self.grid);
         }
         Ok(())
     }
@@ -135,10 +183,12 @@ impl Tally {
     }
 
     fn add_record(&mut self, record: &RecordView<'_>, instance: InstanceId, number: u64) {
+        let time_ms = record.timestamp_ms;
+        let interval_ms = self.grid.interval_of(time_ms);
         // In a compacted batch, the numbers can also jump without an identity header.
         let is_next = self.spans.last().is_some_and(|span| span.records.end == number);
         if !is_next || batch::identity(record).is_some() {
-            self.spans.push(Span::new(instance, number));
+            self.spans.push(Span::new(instance, number, time_ms, interval_ms));
             // Nearly every batch repeats the origin.
             if let Some(of) = self.instance(instance)
                 && let Some(origin) = Origin::of(record)
@@ -147,9 +197,15 @@ impl Tally {
                 of.name = line::plain(origin.name());
                 of.host = line::plain(origin.host());
             }
+        } else if let Some(span) = self.spans.last_mut()
+            && span.interval_ms != interval_ms
+        {
+            span.is_continued = true;
+            self.spans.push(Span::new(instance, number, time_ms, interval_ms));
         }
+
         if let Some(span) = self.spans.last_mut() {
-            span.push(record.timestamp_ms, self.period);
+            span.push(time_ms);
         }
         if record.headers().any(|(name, _)| name == survey::LOSS_NAME) {
             self.add_losses(record, instance);
@@ -158,18 +214,18 @@ impl Tally {
     }
 
     fn add_losses(&mut self, report: &RecordView<'_>, reporter: InstanceId) {
-        let period = self.period;
+        let grid = self.grid;
         for loss in survey::losses(report, reporter) {
             if let Some(of) = self.instance(loss.instance) {
                 let records = loss.first_record..loss.first_record.saturating_add(loss.count);
-                of.add_loss(Cause::from_number(loss.cause), records, report.timestamp_ms, period);
+                of.add_loss(Cause::from_number(loss.cause), records, report.timestamp_ms, &grid);
             }
             self.name_after(loss.instance, reporter);
         }
         if let Some(lost) = survey::lost_total(report)
             && let Some(of) = self.instance(lost.instance)
         {
-            of.add_total(lost, report.timestamp_ms, period);
+            of.add_total(lost, report.timestamp_ms, &grid);
             self.name_after(lost.instance, reporter);
         }
     }
@@ -182,7 +238,7 @@ impl Tally {
         self.instances.entry(reporter).or_default().refusal_reports.insert(number);
         let instance = refused.instance;
         let of = self.instances.entry(instance).or_default();
-        of.add_refused(refused, report.timestamp_ms, self.period);
+        of.add_refused(refused, report.timestamp_ms, &self.grid);
         self.name_after(instance, reporter);
     }
 
@@ -197,16 +253,6 @@ impl Tally {
         }
     }
 
-    fn add_foreign(&mut self, header: &Header, records: u64, place: Place) {
-        self.totals.foreign_batches += 1;
-        let id = ForeignBatchId::of(header, 0, place.partition);
-        if id.is_none_or(|id| self.foreign.is_fresh(id)) {
-            self.totals.foreign_records += records;
-        } else {
-            self.totals.foreign_duplicates += 1;
-        }
-    }
-
     /// From now on, batches can fill gaps but cannot create new ones. Without a period, that is
     /// what ends the wait for batches that have been overtaken.
     pub(crate) fn freeze(&mut self) {
@@ -216,36 +262,25 @@ impl Tally {
         }
     }
 
+    /// Returns the numbers that were found again since the period last advanced.
     pub(super) fn repeated(&self) -> Repeated {
         let all = self.instances.iter().map(|(instance, of)| (*instance, of.repeated()));
         all.filter(|(_, repeated)| !repeated.is_empty()).collect()
     }
 
-    /// Returns the gaps that may have begun before `time_ms`, as expired.
-    pub(crate) fn absent_before(&self, time_ms: i64) -> Expired {
-        let mut expired = Expired::default();
-        for (instance, of) in &self.instances {
-            expired.add(*instance, of.absent_before(time_ms));
-        }
-        expired
-    }
-
-    /// Returns the result so far. It lists no files and no damage.
-    pub(crate) fn judge(&self, expired: &Expired) -> Judgement {
-        let mut account = self.totals.clone();
+    /// Returns the instances of the period in ascending order, and the profile of each.
+    pub(super) fn judge(&self, scope: &Scope<'_>) -> (Account, Vec<Profile>) {
+        let mut account = self.totals.sum(|_| true).unwrap_or_default().account();
         let mut profiles = Vec::new();
         let mut instances = Vec::from_iter(&self.instances);
         instances.sort_unstable_by_key(|(instance, _)| **instance);
         for (instance, of) in instances {
             account.records = account.records.saturating_sub(of.refusal_reports.len() as u64);
-            if let Some((of, profile)) =
-                of.judge(*instance, self.period, self.alive_ms, expired.end_of(*instance))
-            {
+            if let Some((of, profile)) = of.judge(*instance, scope) {
                 account.instances.push(of);
                 profiles.push(profile);
             }
         }
-        let expired_ms = expired.before_ms.filter(|time_ms| *time_ms >= self.period.since_ms);
-        Judgement { period: self.period, expired_ms, account, profiles }
+        (account, profiles)
     }
 }

@@ -10,6 +10,7 @@ use crate::tools::cli::json;
 use crate::tools::inspect::account::{Damage, InstanceAccount};
 use crate::tools::inspect::verification::Period;
 use crate::tools::inspect::verification::findings::{Findings, Verdict};
+use crate::tools::inspect::verification::pauses::Pause;
 use crate::tools::inspect::verification::profile::{Ending, Profile};
 
 pub(super) fn line(findings: &Findings) -> io::Result<String> {
@@ -23,9 +24,12 @@ struct AccountJson<'a> {
     #[serde(flatten)]
     period: Option<PeriodJson>,
     downtimes: Vec<DowntimeJson>,
+    unreachable: Vec<UnreachableJson<'a>>,
+    pauses: Vec<PauseJson<'a>>,
     unknown_ends: u64,
     lost: u64,
     missing: u64,
+    unchecked: u64,
     refused: u64,
     files: u64,
     batches: u64,
@@ -47,9 +51,15 @@ impl<'a> AccountJson<'a> {
             verdict: findings.verdict(),
             period: (!period.is_all_time()).then(|| PeriodJson::new(findings)),
             downtimes: findings.downtimes.iter().map(DowntimeJson::new).collect(),
+            unreachable: findings
+                .unreachable()
+                .map(|(source, problem)| UnreachableJson { source, problem })
+                .collect(),
+            pauses: findings.pauses.iter().map(PauseJson::new).collect(),
             unknown_ends: findings.unknown_ends(),
             lost: account.lost(),
             missing: account.missing(),
+            unchecked: findings.unchecked(),
             refused: findings.refused(),
             files: account.files,
             batches: account.batches,
@@ -107,6 +117,31 @@ struct DowntimeJson {
 impl DowntimeJson {
     fn new(times: &Range<i64>) -> Self {
         Self { since: time(times.start), until: (times.end < i64::MAX).then(|| time(times.end)) }
+    }
+}
+
+#[derive(Serialize)]
+struct UnreachableJson<'a> {
+    source: &'a str,
+    problem: &'a str,
+}
+
+#[derive(Serialize)]
+struct PauseJson<'a> {
+    name: &'a str,
+    host: &'a str,
+    since: String,
+    until: Option<String>,
+}
+
+impl<'a> PauseJson<'a> {
+    fn new(pause: &'a Pause) -> Self {
+        Self {
+            name: &pause.name,
+            host: &pause.host,
+            since: time(pause.since_ms),
+            until: pause.until_ms.map(time),
+        }
     }
 }
 

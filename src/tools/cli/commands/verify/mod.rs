@@ -3,7 +3,7 @@
 //! | Last line | `verdict` in JSON | Exit code | With `--strict` |
 //! |---|---|---|---|
 //! | `complete ...`, or `no gaps ...` in Kafka | `complete` | 0 | 0 |
-//! | `UNKNOWN: ...` | `unknown` | 0 | 1 |
+//! | `UNKNOWN: ...` | `unknown` | 0, or 1 if a receiver cannot be read | 1 |
 //! | `... were LOST`, or `REFUSED` | `lost` | 0 | 1 |
 //! | `NOT complete: ...` | `incomplete` | 1 | 1 |
 //! | None | `empty` | 1, or 0 if other producers have written | 1 |
@@ -20,17 +20,18 @@
 //! runs of its own host, with an unknown end. For other hosts, the answer holds up to their
 //! `last record`.
 //!
-//! Kafka has no ends. With a period, a run without a later record there is not `silent`, but has an
-//! `unknown_tail`, which does not change the verdict. Duplicates are counted but not compared.
+//! Kafka has no ends without `watermarks.topic`. With a period, a run without a later record is then
+//! not `silent`, but has an `unknown_tail`. That limits `complete_until`, but does not change the
+//! verdict. With a URL, duplicates are counted but not compared.
 //!
 //! Older clients and receivers do not record ends, so `--expect` states them. Records with the same
 //! number must be equal in key, value and attributes. Up to 262,144 repeated numbers are compared,
 //! and an even sample if there are more.
 
+mod check;
 mod json;
-mod kafka;
 mod on_host;
-mod receivers;
+mod service;
 mod table;
 mod watch;
 
@@ -45,10 +46,16 @@ use crate::primitives::zone;
 use crate::storage::inspect::source;
 use crate::tools::cli::filter::when::{self, When};
 use crate::tools::cli::stored::Stored;
-use crate::tools::cli::{Outcome, wrong_dir};
+use crate::tools::cli::{Outcome, delivery, wrong_dir};
+use crate::tools::consumer::kafka::Kafka;
+use crate::tools::consumer::receivers::Receivers;
 use crate::tools::inspect::expired::Expired;
 use crate::tools::inspect::verification::Period;
+use crate::tools::inspect::verification::directories::Directories;
 use crate::tools::inspect::verification::findings::{Findings, Verdict};
+use crate::tools::inspect::verification::grid::Motion;
+use crate::tools::inspect::verification::source::{Source, Store};
+use crate::tools::inspect::verification::verifier::{Request, Verifier};
 use crate::tools::stdio;
 
 /// The default period of `--watch`.
@@ -57,7 +64,8 @@ const WATCH_UNTIL: When = When::Ago(Duration::from_secs(60));
 
 /// Check whether receivers or Kafka have every record that was logged.
 ///
-/// Pass the directories of all receivers, since each holds only part of the data. They may be
+/// Pass all receivers, since each holds only part of the data: their directories, or a receivers://
+/// URL with all hosts or a DNS name for them. All their topics are read. They may be
 /// running: records in flight get about 5 s to arrive, and then show as missing. Records as old as
 /// those that retention has deleted do not count as missing. Duplicates with different contents
 /// count as corrupt. Copies of running receivers' directories show gaps if they were made at
@@ -66,23 +74,25 @@ const WATCH_UNTIL: When = When::Ago(Duration::from_secs(60));
 /// For running services, give a period with --since or --until. A run is complete for it if it has
 /// no gap there, and has ended or was heard of afterwards. Running clients report every 15 s, so a
 /// period that ends now takes that long. Without a period, only a run that has ended is complete.
-/// A run that fell silent before the period is left out, so check periods without breaks.
+/// A run that fell silent before the period still counts, up to --forget-silent.
 ///
 /// With --name or --strict, a run on this host that has not reached the receivers yet counts as
 /// silent, or as an unknown end.
 ///
-/// For Kafka, pass the URLs of all topics that the runs log to. It has neither the names nor the
-/// ends of runs. A period is therefore checked only for gaps and loss reports, also with --strict.
+/// For Kafka, pass the URLs of all topics that the runs log to. Add the clients' option
+/// watermarks.topic. Without it, runs have no names and a period is checked only for gaps and loss
+/// reports, also with --strict.
 ///
 /// Exits with 0 if records exist, none is corrupt and every gap is explained, otherwise 1. Reported
-/// losses, refused log calls, silent runs and unknown ends fail only with --strict.
+/// losses, refused log calls, silent runs and unknown ends fail only with --strict. A receiver
+/// that cannot be read always fails.
 #[derive(clap::Args)]
 #[command(after_help = "Examples:
   logdrive verify --strict --since 1h --until 1m --name shop receiver1/logs receiver2/logs
-  logdrive verify --watch --metrics 127.0.0.1:9599 receiver1/logs receiver2/logs
-  logdrive verify --since 1h --until 1m kafka://broker:9092/app")]
+  logdrive verify --watch --metrics 127.0.0.1:9599 receivers://logs1:9092,logs2:9092
+  logdrive verify --since 1h --until 1m 'kafka://broker:9092/app?watermarks.topic=watermarks'")]
 pub(crate) struct Arguments {
-    /// Receiver data directories, or kafka:// URLs of topics, with any TLS and SASL options.
+    /// Receiver data directories, or receivers:// or kafka:// URLs with any TLS and SASL options.
     #[arg(required = true, value_name = "DIR|URL")]
     sources: Vec<PathBuf>,
     /// Check only the clients with this name, and those whose name is unknown.
@@ -95,6 +105,10 @@ pub(crate) struct Arguments {
     /// Check the records that were logged up to this time, rather than up to now.
     #[arg(long, value_name = "TIME", value_parser = When::parse)]
     until: Option<When>,
+    /// Leave out a run that has been silent for this long, unless it fell silent in the period.
+    #[arg(long, value_name = "DURATION", default_value = "24h")]
+    #[arg(value_parser = delivery::parse_duration)]
+    forget_silent: Duration,
     /// Fail unless every run is complete, and no record was lost or refused.
     #[arg(long)]
     strict: bool,
@@ -130,15 +144,33 @@ impl Arguments {
         }
         Ok(period)
     }
+
+    fn request(&self, now_ms: i64) -> Result<Request<'_>, String> {
+        let period = self.period(now_ms)?;
+        let later = self.period(now_ms + 1)?;
+        let motion = Motion {
+            moves_since: self.watch && later.since_ms > period.since_ms,
+            moves_until: self.watch && later.until_ms > period.until_ms,
+        };
+        let name = self.name.as_deref();
+        Ok(Request { expected: &self.expect, name, silence: self.forget_silent, motion })
+    }
 }
 
 pub(crate) fn run(arguments: &Arguments) -> Result<Outcome, Box<dyn Error>> {
     let clock = Clock::start();
     let stored = &Stored::parse(&arguments.sources)?;
+    let source: Box<dyn Source> = match stored {
+        Stored::Directories(dirs) => Box::new(Directories::new(dirs)),
+        Stored::Topics(topics) => Box::new(Kafka::new(topics)),
+        Stored::Receivers(urls) => Box::new(Receivers::new(urls)?),
+    };
+    let verifier = &mut Verifier::new(source, arguments.request(clock.wall_ms())?);
     if arguments.watch {
-        return watch::run(arguments, stored, clock);
+        return watch::run(arguments, stored, verifier, clock);
     }
-    let findings = verify(arguments, stored, clock)?;
+
+    let findings = check::run(arguments, stored, verifier, clock)?;
     let text = if arguments.json { json::line(&findings)? } else { table::text(&findings)? };
     stdio::print(&text)?;
     if let Stored::Directories(dirs) = stored {
@@ -155,26 +187,20 @@ pub(crate) fn run(arguments: &Arguments) -> Result<Outcome, Box<dyn Error>> {
     Ok(if is_good { Outcome::Good } else { Outcome::Bad })
 }
 
-fn verify(
-    arguments: &Arguments,
-    stored: &Stored<'_>,
-    clock: Clock,
-) -> Result<Findings, Box<dyn Error>> {
-    let period = arguments.period(clock.wall_ms())?;
-    Ok(match stored {
-        Stored::Directories(_) => receivers::verify(arguments, period, clock)?,
-        Stored::Topics(topics) => kafka::verify(arguments, topics, period, clock)?,
-    })
-}
-
 /// Explains why there was nothing to verify, if that is so.
 fn why_empty(findings: &Findings, arguments: &Arguments) -> Option<String> {
+    if findings.unreachable().next().is_some() {
+        return None;
+    }
+
     let period = findings.period;
     let cause = if period.since_ms > period.until_ms {
         format!("retention has deleted records up to {}", UtcMillis(period.since_ms))
     } else if let Some(name) = arguments.name.as_ref().filter(|_| !findings.has_name) {
         let hint = match findings.other_names.is_empty() {
-            true if findings.is_kafka() => " (Kafka is not told names; omit --name)".to_owned(),
+            true if !findings.store.has_watermarks() => {
+                " (Kafka is not told names; omit --name, or set watermarks.topic)".to_owned()
+            }
             true => String::new(),
             false => format!(", only {}", table::some_of(&findings.other_names)),
         };
@@ -186,7 +212,7 @@ fn why_empty(findings: &Findings, arguments: &Arguments) -> Option<String> {
         "only logdrive's clients number their records, and none was found".to_owned()
     } else if !period.is_all_time() {
         "no run was found in the period".to_owned()
-    } else if !findings.is_kafka()
+    } else if findings.store == Store::Directories
         && Expired::read(&arguments.sources, i64::MAX).is_ok_and(|expired| !expired.is_empty())
     {
         "no records remain after deletion by retention".to_owned()

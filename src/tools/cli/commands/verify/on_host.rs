@@ -10,8 +10,8 @@ use crate::storage::inspect::spool;
 use crate::storage::slots::{FoundSlot, Owner};
 use crate::tools::cli::finder::Finder;
 use crate::tools::inspect::account::InstanceAccount;
-use crate::tools::inspect::verification::directories::Verifier;
 use crate::tools::inspect::verification::profile::{Ending, Profile};
+use crate::tools::inspect::verification::verifier::Verifier;
 use crate::tools::inspect::verification::{Judgement, Period};
 
 /// Adds an instance with an unknown end for each such run of the service `name`. Without a name,

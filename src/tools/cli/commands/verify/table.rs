@@ -7,8 +7,9 @@ use crate::primitives::clock::UtcMillis;
 use crate::primitives::plural::counted;
 use crate::primitives::shell;
 use crate::tools::inspect::account::{Account, Damage, InstanceAccount};
-use crate::tools::inspect::verification::findings::{Findings, Store};
+use crate::tools::inspect::verification::findings::Findings;
 use crate::tools::inspect::verification::profile::{Ending, Profile};
+use crate::tools::inspect::verification::source::Store;
 use crate::tools::inspect::verification::{Period, summary};
 
 /// The maximum number of gaps or damaged ranges listed. All are counted. With more instances than
@@ -17,7 +18,7 @@ const LISTED_MAX: usize = 20;
 /// The maximum number of hosts or names in one sentence.
 const NAMED_MAX: usize = 5;
 /// What is shown for an unknown name, host or time.
-const UNKNOWN: &str = "-";
+pub(super) const UNKNOWN: &str = "-";
 const HEAD: [&str; 9] =
     ["name", "host", "last record", "instance", "end", "records", "duplicates", "lost", "missing"];
 const PERIOD_HEAD: [&str; HEAD.len()] =
@@ -36,7 +37,8 @@ const WHY_UNCHECKED: &str = "Absent records may be much older than the period, i
 const WHY_REFUSED_IN_KAFKA: &str = "Kafka is not told when a call was refused, so the count includes \
     the first report after the period.";
 const WHY_UNKNOWN_IN_KAFKA: &str = "Kafka is not told when a run ends or is idle, so a loss after \
-    its last record leaves no gap.";
+    its last record leaves no gap.\nTo find it, set watermarks.topic in the clients' URL and in \
+    this one.";
 
 /// One instance, or the complete instances of one name.
 type Group<'a> = Vec<(&'a InstanceAccount, &'a Profile)>;
@@ -45,8 +47,10 @@ pub(super) fn text(findings: &Findings) -> Result<String, fmt::Error> {
     let (mut out, account) = (String::new(), &findings.account);
     let Account { files, batches, records, bytes, .. } = account;
     let sources = match &findings.store {
-        Store::Receivers => (files, "file"),
-        Store::Kafka { partitions } => (partitions, "partition"),
+        Store::Directories => (files, "file"),
+        Store::Receivers { partitions } | Store::Kafka { partitions, .. } => {
+            (partitions, "partition")
+        }
     };
     let totals = [sources, (batches, "batch"), (records, "record"), (bytes, "byte")];
     writeln!(out, "{}", totals.map(|(count, noun)| counted(*count, noun)).join(", "))?;
@@ -62,9 +66,11 @@ pub(super) fn text(findings: &Findings) -> Result<String, fmt::Error> {
     list_damage(&mut out, "damaged", &account.damaged)?;
     list_damage(&mut out, "torn end (never acknowledged)", &account.torn)?;
     list_damage(&mut out, "set aside", &account.set_aside)?;
-    match findings.store {
-        Store::Receivers => write_advice(&mut out, findings)?,
-        Store::Kafka { .. } => write_kafka_advice(&mut out, findings)?,
+    if findings.is_kafka() {
+        write_kafka_advice(&mut out, findings)?;
+    }
+    if findings.store.has_watermarks() {
+        write_advice(&mut out, findings)?;
     }
     write_limits(&mut out, findings)?;
     if let Some(verdict) = summary::line(findings) {
@@ -79,9 +85,19 @@ pub(super) fn text(findings: &Findings) -> Result<String, fmt::Error> {
 
 /// Says what the verdict does not cover.
 fn write_limits(out: &mut String, findings: &Findings) -> fmt::Result {
+    for (name, problem) in findings.unreachable() {
+        writeln!(out, "\nThe receiver {name} cannot be read: {problem}")?;
+    }
+    if !findings.pauses.is_empty() {
+        writeln!(out, "\nLines that a sidecar has not read leave no gap:")?;
+    }
+    for pause in findings.pauses.iter().take(LISTED_MAX) {
+        writeln!(out, "  {}", summary::pause(pause))?;
+    }
+    list_rest(out, findings.pauses.len())?;
     if let Some(time) = findings.expired_ms.map(UtcMillis) {
         let cause = if findings.is_kafka() { "Retention or compaction" } else { "Retention" };
-        writeln!(out, "\n{cause} has reached {time}, so earlier gaps are not checked.")?;
+        writeln!(out, "\n{cause} has reached {time}, so earlier gaps may go unnoticed.")?;
     }
     if findings.lost_earlier() > 0 {
         let records = counted(findings.lost_earlier(), "earlier record");
@@ -229,11 +245,14 @@ fn write_advice(out: &mut String, findings: &Findings) -> fmt::Result {
         return Ok(());
     }
     writeln!(out)?;
-    if findings.account.missing() > 0 {
+    if findings.account.missing() > 0 && !findings.is_kafka() {
         writeln!(out, "Missing records may be in a spool, or in another receiver's directory.")?;
     }
     if findings.instances().any(|(_, profile)| is_unexplained(profile)) {
         writeln!(out, "{}", if findings.period.is_all_time() { WHY_UNKNOWN } else { WHY_SILENT })?;
+    }
+    if findings.instances().any(|(_, profile)| profile.is_still_silent) {
+        writeln!(out, "A run that is gone for good counts until --forget-silent has passed.")?;
     }
     for (name, hosts) in hosts_by_name {
         let hosts = if hosts.is_empty() { "its host".to_owned() } else { some_of(&hosts) };
@@ -253,11 +272,18 @@ fn write_kafka_advice(out: &mut String, findings: &Findings) -> fmt::Result {
     if findings.account.missing() > 0 {
         writeln!(out, "\n{WHY_MISSING_IN_KAFKA}")?;
     }
-    if findings.refused() > 0 && !findings.period.is_all_time() {
-        writeln!(out, "\n{WHY_REFUSED_IN_KAFKA}")?;
-    }
     if findings.unchecked() > 0 && findings.expired_ms.is_none() {
         writeln!(out, "\n{WHY_UNCHECKED}")?;
+    }
+    if findings.store.has_watermarks() {
+        if findings.instances().any(|(_, it)| it.is_silent && !it.has_watermarks) {
+            writeln!(out, "\nEach client needs watermarks.topic, and the right to write to it.")?;
+        }
+        return Ok(());
+    }
+
+    if findings.refused() > 0 && !findings.period.is_all_time() {
+        writeln!(out, "\n{WHY_REFUSED_IN_KAFKA}")?;
     }
     if findings.silent() > 0 || findings.unknown_tails() > 0 {
         writeln!(out, "\n{WHY_UNKNOWN_IN_KAFKA}")?;

@@ -9,11 +9,16 @@ mod store;
 use std::ops::Range;
 use std::path::Path;
 
-use crate::primitives::end::EndKind;
+use crate::primitives::end::{End, EndKind};
+use crate::primitives::ids::InstanceId;
 use crate::tools::inspect::verification::Period;
-use crate::tools::inspect::verification::directories::{Request, Verifier};
+use crate::tools::inspect::verification::directories::Directories;
 use crate::tools::inspect::verification::findings::{Findings, Verdict};
+use crate::tools::inspect::verification::grid::Motion;
+use crate::tools::inspect::verification::verifier::{Request, Verifier};
 use run::{Run, Service, WATERMARK_MS};
+use std::path::PathBuf;
+use std::time::Duration;
 use store::{Sent, Store};
 
 const TICK: i64 = 5_000;
@@ -21,6 +26,7 @@ const MINUTE: i64 = 60_000;
 const HOUR: i64 = 60 * MINUTE;
 const START: i64 = 480_000 * HOUR;
 const KEEP: i64 = 3 * HOUR;
+const SILENCE: i64 = 50 * MINUTE;
 const OUTAGE: Range<i64> = START + 5 * HOUR..START + 6 * HOUR + 7 * MINUTE;
 /// The third receiver gets nothing from then on, and is removed once it is empty.
 const RETIREMENT: i64 = START + 10 * HOUR;
@@ -122,6 +128,7 @@ impl Fleet {
         for end in std::mem::take(&mut run.untold) {
             stores[self.random.usize(..stores.len())].tell(&end, self.now_ms);
             run.heard_ms = run.heard_ms.max(end.time_ms);
+            run.watermark_ms = run.watermark_ms.max(end.time_ms);
             run.has_told_end |= end.kind == EndKind::Exact;
         }
     }
@@ -133,22 +140,32 @@ impl Fleet {
         let findings = verify(&self.stores, period);
         assert!(findings.account.damaged.is_empty());
         for run in &self.runs {
-            compare(run, &findings);
+            compare(run, &findings, self.now_ms - KEEP + 65_000);
         }
         findings.verdict()
     }
 }
 
-fn verify(stores: &[Store], period: Period) -> Findings {
-    let dirs = Vec::from_iter(stores.iter().map(|store| store.dir.clone()));
-    let request = Request { dirs: &dirs, period, expected: &[], name: None };
-    let verifier = Verifier::read(request, &mut |_, _| {}).unwrap();
-    let mut judgement = verifier.judge().unwrap();
-    verifier.add_damage(&mut judgement).unwrap();
-    Findings::new(judgement, Vec::new(), None)
+fn dirs(stores: &[Store]) -> Vec<PathBuf> {
+    stores.iter().map(|store| store.dir.clone()).collect()
 }
 
-fn compare(run: &Run, findings: &Findings) {
+fn verifier(dirs: &[PathBuf], moves: bool) -> Verifier<'_> {
+    let silence = Duration::from_millis(SILENCE as u64);
+    let motion = Motion { moves_since: moves, moves_until: moves };
+    let request = Request { silence, motion, ..Request::default() };
+    Verifier::new(Box::new(Directories::new(dirs)), request)
+}
+
+fn verify(stores: &[Store], period: Period) -> Findings {
+    let dirs = dirs(stores);
+    let mut verifier = verifier(&dirs, false);
+    verifier.read(period, period.until_ms, &mut |_, _| {}).unwrap();
+    Findings::new(verifier.conclude().unwrap(), None)
+}
+
+/// A silent run is remembered only by a watermark since `kept_ms`.
+fn compare(run: &Run, findings: &Findings, kept_ms: i64) {
     let Period { since_ms, until_ms } = findings.period;
     let times = since_ms..=until_ms;
     let widened = since_ms - WATERMARK_MS..=until_ms + WATERMARK_MS;
@@ -160,8 +177,9 @@ fn compare(run: &Run, findings: &Findings) {
         true => OUTAGE.start - TICK - 20_000 + 0.max(since_ms - OUTAGE.end),
         false => since_ms - 20_000,
     };
-    let is_silent =
-        !run.has_told_end && run.heard_ms.is_some_and(|it| (alive_ms..=until_ms).contains(&it));
+    let is_remembered = run.watermark_ms >= Some(kept_ms.max(until_ms - SILENCE));
+    let may_run = run.heard_ms >= Some(alive_ms) || is_remembered;
+    let is_silent = !run.has_told_end && may_run && run.heard_ms <= Some(until_ms);
     let Some((of, profile)) = found else {
         let is_unheard = !run.has_told_end && run.heard_ms.is_none();
         let has_nothing = run.within(&times).count() == 0 && run.refused(&times) == 0;
@@ -212,6 +230,98 @@ fn each_period_of_a_day_agrees_with_an_independent_count() {
     for verdict in [Verdict::Complete, Verdict::Unknown, Verdict::Lost, Verdict::Incomplete] {
         assert!(verdicts.contains(&verdict), "no period was {verdict:?}");
     }
+}
+
+#[test]
+fn a_moving_period_agrees_with_an_independent_count_without_beginning_anew() {
+    for seed in 0..crate::primitives::scale::scaled(2, 100) {
+        println!("seed {seed}");
+        let root = tempfile::tempdir_in("/dev/shm").unwrap();
+        let mut fleet = Fleet::new(root.path(), seed);
+        let dirs = dirs(&fleet.stores);
+        let mut verifier = verifier(&dirs, true);
+        let mut is_first = true;
+        while fleet.now_ms < START + 16 * HOUR {
+            fleet.tick();
+            if fleet.now_ms < START + 2 * HOUR || fleet.random.u32(..30) > 0 {
+                continue;
+            }
+            let now_ms = fleet.now_ms + TICK / 2;
+            let period = Period { since_ms: now_ms - 20 * MINUTE, until_ms: now_ms - MINUTE };
+            verifier.read(period, now_ms, &mut |_, _| assert!(is_first)).unwrap();
+            is_first = false;
+
+            let findings = Findings::new(verifier.conclude().unwrap(), None);
+            assert!((0..MINUTE).contains(&(period.since_ms - findings.period.since_ms)));
+            assert_eq!(findings.period.until_ms, period.until_ms);
+            for run in &fleet.runs {
+                compare(run, &findings, START);
+            }
+        }
+    }
+}
+
+#[test]
+fn a_silent_run_counts_until_it_returns_or_has_an_end_or_is_forgotten() {
+    let up_to = |at: i64| Period { since_ms: at - 5 * MINUTE, until_ms: at };
+    let later = START + 30 * MINUTE;
+    for (kind, time_ms, told_ms) in [
+        (EndKind::Open, Some(later + TICK), later + TICK),
+        (EndKind::Exact, None, later + TICK),
+        (EndKind::Cut, None, START + MINUTE),
+    ] {
+        let root = tempfile::tempdir_in("/dev/shm").unwrap();
+        let stores = [Store::new(root.path().to_owned(), HOUR)];
+        let mut run = Run::new(0, USUAL, START);
+        stores[0].tell(&run.untold[0], START);
+        assert_eq!(verify(&stores, up_to(later)).silent(), 1);
+        assert_eq!(verify(&stores, up_to(START + SILENCE + 1)).silent(), 0);
+
+        run.state(kind, time_ms);
+        stores[0].tell(&run.untold[1], told_ms);
+        assert_eq!(verify(&stores, up_to(later)).silent(), 0, "{kind:?}");
+    }
+}
+
+#[test]
+fn a_pause_makes_its_periods_unknown_until_it_is_withdrawn() {
+    let root = tempfile::tempdir_in("/dev/shm").unwrap();
+    let stores = [Store::new(root.path().to_owned(), HOUR)];
+    let unknown_after = |kind, time_ms| {
+        let pause = End::new(InstanceId(*b"pause:0123456789"), kind, "sidecar node1");
+        stores[0].tell(&End { first_ms: Some(START), time_ms, ..pause }, START + 2 * HOUR);
+        [-5, 5, 30, 90].map(|minutes| {
+            let since_ms = START + minutes * MINUTE;
+            let findings = verify(&stores, Period { since_ms, until_ms: since_ms + MINUTE });
+            assert!(findings.account.instances.is_empty());
+            findings.verdict() == Verdict::Unknown
+        })
+    };
+    let until_ms = Some(START + 10 * MINUTE);
+    assert_eq!(unknown_after(EndKind::Cut, None), [false, true, true, false]);
+    assert_eq!(unknown_after(EndKind::Cut, until_ms), [false, true, false, false]);
+    assert_eq!(unknown_after(EndKind::Exact, until_ms), [false; 4]);
+}
+
+#[test]
+fn a_segment_that_vanishes_after_it_was_read_is_missed() {
+    let root = tempfile::tempdir_in("/dev/shm").unwrap();
+    let mut store = Store::new(root.path().to_owned(), TICK);
+    let instance = Run::new(0, USUAL, START).instance;
+    for number in 0..3 {
+        let timestamp_ms = START + number as i64 * TICK;
+        store.append(&Sent { instance, number, timestamp_ms, report: None }, timestamp_ms);
+    }
+    let dirs = [store.dir];
+    let mut verifier = verifier(&dirs, true);
+    let mut missing = || {
+        let period = Period { since_ms: START, until_ms: START + MINUTE };
+        verifier.read(period, period.until_ms, &mut |_, _| {}).unwrap();
+        verifier.conclude().unwrap().account.missing()
+    };
+    assert_eq!(missing(), 0);
+    std::fs::remove_file(root.path().join("app-0/00000000000000000001.log")).unwrap();
+    assert_eq!(missing(), 1);
 }
 
 #[test]

@@ -36,6 +36,7 @@ pub(super) struct Run {
     next_watermark_ms: i64,
     /// When it has logged or counted the last thing that reached a receiver.
     pub heard_ms: Option<i64>,
+    pub watermark_ms: Option<i64>,
     pub has_told_end: bool,
 }
 
@@ -51,6 +52,7 @@ impl Run {
             untold: Vec::new(),
             next_watermark_ms: now_ms,
             heard_ms: None,
+            watermark_ms: None,
             has_told_end: false,
         };
         run.log(now_ms);

@@ -13,7 +13,7 @@ use crate::primitives::ids::{BatchIdentity, InstanceId};
 use crate::primitives::loss::{self, Loss};
 use crate::storage::segments::ends::EndFiles;
 use crate::storage::segments::uptime::UptimeWriter;
-use crate::storage::segments::{Deleted, RecordEnds, layout};
+use crate::storage::segments::{Deleted, RecordRanges, layout};
 
 /// A record, which is sent in a batch of its own.
 #[derive(Clone)]
@@ -28,7 +28,7 @@ struct Segment {
     path: PathBuf,
     created_ms: i64,
     written_ms: i64,
-    ends: RecordEnds,
+    records: RecordRanges,
 }
 
 pub(super) struct Store {
@@ -56,12 +56,20 @@ impl Store {
     pub(super) fn append(&mut self, sent: &Sent, now_ms: i64) {
         if self.segments.back().is_none_or(|last| now_ms - last.created_ms >= self.file_age_ms) {
             let path = self.dir.join("app-0").join(layout::segment_name(self.next_offset));
-            let ends = RecordEnds::new();
-            self.segments.push_back(Segment { path, created_ms: now_ms, written_ms: now_ms, ends });
+            let records = RecordRanges::new();
+            self.segments.push_back(Segment {
+                path,
+                created_ms: now_ms,
+                written_ms: now_ms,
+                records,
+            });
         }
         let segment = self.segments.back_mut().unwrap();
         segment.written_ms = now_ms;
-        segment.ends.insert(sent.instance, sent.number + 1);
+        segment.records.entry(sent.instance).or_default().push(sent.number..sent.number + 1);
+        if let Some(loss) = &sent.report {
+            segment.records.entry(loss.instance).or_default().push(loss.records.clone());
+        }
         write(&segment.path, &encode(sent, self.next_offset), now_ms);
         self.next_offset += 1;
     }
@@ -78,7 +86,7 @@ impl Store {
         deleted.before_ms = Some(before_ms);
         while self.segments.front().is_some_and(|first| first.written_ms < before_ms) {
             let segment = self.segments.pop_front().unwrap();
-            deleted.add(segment.ends);
+            deleted.add(segment.records);
             fs::remove_file(segment.path).unwrap();
         }
         deleted.write(&self.dir).unwrap();

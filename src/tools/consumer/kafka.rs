@@ -1,0 +1,134 @@
+//! Kafka topics as a source for the verifier. Ends and watermarks come from `watermarks.topic`.
+
+use crate::batch::{HEADER_BYTES, RecordIter, RecordView};
+use crate::config::Settings;
+use crate::primitives::end::End;
+use crate::storage::inspect::source::SourceError;
+use crate::storage::segments::Piece;
+use crate::tools::consumer::Consumer;
+use crate::tools::consumer::counting::Counting;
+use crate::tools::consumer::partition::Partition;
+use crate::tools::inspect::account::Account;
+use crate::tools::inspect::expired::Expired;
+use crate::tools::inspect::survey;
+use crate::tools::inspect::timeline::Source as _;
+use crate::tools::inspect::verification::source::{
+    Relevance, Server, Source, Starts, Status, Step, Store,
+};
+use crate::tools::inspect::verification::tally::Tally;
+
+/// The [`Server::name`] of all brokers together.
+pub(crate) const SERVER_NAME: &str = "kafka";
+const TOPICS_HEADER: &[u8] = b"topics";
+
+pub(crate) struct Kafka<'a> {
+    topics: &'a [Settings],
+    watermark_topics: Vec<Settings>,
+    records: Consumer,
+    watermarks: Consumer,
+    counting: Counting,
+}
+
+impl<'a> Kafka<'a> {
+    pub(crate) fn new(topics: &'a [Settings]) -> Self {
+        let mut watermark_topics = Vec::new();
+        for settings in topics {
+            if let Some(topic) = &settings.watermarks_topic {
+                let mut settings = settings.clone();
+                settings.topic.clone_from(topic);
+                super::add_distinct(&mut watermark_topics, settings);
+            }
+        }
+        Self {
+            topics,
+            watermark_topics,
+            records: Consumer::new(i64::MAX..=i64::MAX),
+            watermarks: Consumer::new(i64::MAX..=i64::MAX),
+            counting: Counting::default(),
+        }
+    }
+
+    /// Clients that log to different topics may share the one for their watermarks.
+    fn relevance(&self, record: &RecordView<'_>) -> Relevance {
+        let header = record.headers().find(|(name, _)| *name == TOPICS_HEADER);
+        let Some((_, Some(names))) = header else { return Relevance::Unstated };
+        let is_read = |name: &[u8]| self.topics.iter().any(|it| it.topic.as_bytes() == name);
+        match names.split(|byte| *byte == b',').any(is_read) {
+            true => Relevance::TheseTopics,
+            false => Relevance::OtherTopics,
+        }
+    }
+}
+
+/// Lists `topics` from `from_ms` on, and opens them unless `consumer` has them.
+fn list(consumer: &mut Consumer, topics: &[Settings], from_ms: i64) -> Result<(), SourceError> {
+    if consumer.topics.is_empty() {
+        *consumer = Consumer::open(topics, from_ms..=i64::MAX)?;
+        return Ok(());
+    }
+    consumer.reach_back(from_ms);
+    consumer.rescan()
+}
+
+fn end_in(record: &RecordView<'_>) -> Option<End> {
+    let end = End::parse(str::from_utf8(record.value?).ok()?)?;
+    Some(End { received_ms: Some(record.timestamp_ms.max(0)), ..end })
+}
+
+impl Source for Kafka<'_> {
+    fn rewind(&mut self) {
+        *self = Self::new(self.topics);
+    }
+
+    fn read_ends(
+        &mut self,
+        starts: Starts,
+        visit: &mut dyn FnMut(&End, Relevance),
+    ) -> Result<(), SourceError> {
+        list(&mut self.watermarks, &self.watermark_topics, starts.ends_ms)?;
+
+        // An unreadable statement can only make its run silent.
+        let mut scratch = Vec::new();
+        while let Some(turn) = self.watermarks.read()? {
+            for piece in &turn.pieces {
+                let Piece::Batch { header, bytes, .. } = piece else { continue };
+                let records = survey::uncompressed(header, &bytes[HEADER_BYTES..], &mut scratch);
+                for record in RecordIter::new(header, records.unwrap_or_default()).flatten() {
+                    if let Some(end) = end_in(&record) {
+                        visit(&end, self.relevance(&record));
+                    }
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn list(&mut self, from_ms: i64) -> Result<(), SourceError> {
+        list(&mut self.records, self.topics, from_ms)
+    }
+
+    fn read(&mut self, tally: &mut Tally) -> Result<Option<Step>, SourceError> {
+        self.counting.read(&mut self.records, tally)
+    }
+
+    fn unread_bytes(&self) -> u64 {
+        self.records.unread_bytes()
+    }
+
+    fn status(&mut self, _expired: &mut Expired, _now_ms: i64) -> Result<Status, SourceError> {
+        let partitions = self.records.partitions().count() as u64;
+        Ok(Status {
+            store: Store::Kafka { partitions, has_watermarks: !self.watermark_topics.is_empty() },
+            servers: vec![Server { name: SERVER_NAME.to_owned(), problem: None }],
+            has_earlier: self.records.partitions().any(Partition::has_earlier_records),
+            removed_before_ms: self.records.removed_before_ms(|_| true),
+            compacted_before_ms: self.records.removed_before_ms(Partition::is_compacted),
+            ..Status::default()
+        })
+    }
+
+    fn add_damage(&mut self, tally: &Tally, account: &mut Account) -> Result<(), SourceError> {
+        self.counting.add_damage(tally.period(), account);
+        Ok(())
+    }
+}
