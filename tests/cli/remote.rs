@@ -63,11 +63,11 @@ fn all_receivers_and_topics_are_read_and_one_that_is_down_is_named() {
 #[test]
 fn a_receiver_with_two_names_is_read_once() {
     let env = TestEnv::new();
-    let receiver = ReceiverProcess::start(&env.receiver_dir(0), &["--consumers"]);
+    let receiver = start(&env, 0, SocketAddr::from(([127, 0, 0, 1], 0)));
     let client = env.client(&[receiver.address], "name=shop");
     client.info("paid");
     client.close(wait::TIMEOUT).unwrap();
-    let url = format!("receivers://localhost:{},{}", receiver.address.port(), receiver.address);
+    let url = format!("receivers://localhost:{},{}/app", receiver.address.port(), receiver.address);
     let (code, found) = verify(&url, &["--strict", "--since", "1h", "--name", "shop"]);
     assert_eq!((code, &found["records"]), (Some(0), &json!(1)), "{found}");
 }
@@ -111,7 +111,7 @@ fn the_status_page_names_the_hosts_and_receivers_at_fault() {
     client.log(logdrive::Severity::Info, vec![b'x'; 1 << 20]).unwrap_err();
     client.close(wait::TIMEOUT).unwrap();
 
-    let url = format!("receivers://{up},{down}");
+    let url = format!("receivers://{up},{down}/app");
     let mut command = Command::new(env!("CARGO_BIN_EXE_logdrive"));
     command.args(["verify", &url, "--watch", "--until", "0s", "--metrics", &metrics.to_string()]);
     let _watch = Running::start(command.stdout(Stdio::null()));

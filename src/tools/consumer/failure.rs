@@ -19,7 +19,7 @@ impl Failure {
             ErrorCode::None => Ok(()),
             ErrorCode::TopicAuthorizationFailed => Err(Self::Fatal(format!(
                 "{code}: this user may not read the topic; grant Read access to it, or start a \
-                 receiver with --readers or --consumers"
+                 receiver with --readers, --sasl-readers or --consumers"
             ))),
             ErrorCode::InvalidTopic | ErrorCode::UnsupportedCompressionType => {
                 Err(Self::Fatal(code.explained()))

@@ -33,7 +33,7 @@ impl<'a> Kafka<'a> {
     pub(crate) fn new(topics: &'a [Settings]) -> Self {
         let mut watermark_topics = Vec::new();
         for settings in topics {
-            if let Some(topic) = &settings.watermarks_topic {
+            if let Some(topic) = &settings.session.watermarks_topic {
                 let mut settings = settings.clone();
                 settings.topic.clone_from(topic);
                 super::add_distinct(&mut watermark_topics, settings);

@@ -89,7 +89,7 @@ const WATCH_UNTIL: When = When::Ago(Duration::from_secs(60));
 #[derive(clap::Args)]
 #[command(after_help = "Examples:
   logdrive verify --strict --since 1h --until 1m --name shop receiver1/logs receiver2/logs
-  logdrive verify --watch --metrics 127.0.0.1:9599 receivers://logs1:9092,logs2:9092
+  logdrive verify --watch --metrics 127.0.0.1:9599 receivers://logs1:9092,logs2:9092/app
   logdrive verify --since 1h --until 1m 'kafka://broker:9092/app?watermarks.topic=watermarks'")]
 pub(crate) struct Arguments {
     /// Receiver data directories, or receivers:// or kafka:// URLs with any TLS and SASL options.

@@ -98,7 +98,7 @@ pub(super) fn run(
 
 /// Returns whether it may have been deployed together with the clients, before their topics exist.
 fn may_start_early(stored: &Stored<'_>) -> bool {
-    matches!(stored, Stored::Topics(all) if all.iter().any(|it| it.watermarks_topic.is_some()))
+    matches!(stored, Stored::Topics(all) if all.iter().any(|it| it.session.watermarks_topic.is_some()))
 }
 
 impl Report {
