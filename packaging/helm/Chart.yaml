@@ -1,6 +1,6 @@
 apiVersion: v2
 name: logdrive
-description: A sidecar on each node that ships container logs, and receivers that store them
+description: A sidecar on each node that ships container logs, receivers that store them, and their verifier
 version: 0.2.3
 appVersion: 0.2.3
 kubeVersion: ">=1.27.0-0"

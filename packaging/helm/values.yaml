@@ -1,18 +1,43 @@
 image:
   # Required: where you have pushed the image, such as registry.example/logdrive.
   repository: ""
-  # The default is the chart's version.
+  # The default is the chart's version. The image must not be older than the chart.
   tag: ""
   pullSecrets: []
 
 # Use "[::]" in an IPv6 cluster.
 listenAddress: 0.0.0.0
 
+# The receivers' users. Only `reader`, which the verifier uses, may read. The chart generates the
+# Secrets RELEASE-reader-login and RELEASE-writer-login, and keeps their passwords in upgrades.
+auth:
+  # Whether clients must log in as `writer`. The sidecar then does.
+  writers: false
+  # Existing Secrets to use instead, as needed with Argo CD or `helm template`. Each has the keys
+  # `password`, and `users` with the line reader:PASSWORD or writer:PASSWORD and any further users.
+  readerSecret: ""
+  writerSecret: ""
+
+# How Prometheus finds the pods of all three parts.
+metrics:
+  # The annotations prometheus.io/scrape and prometheus.io/port.
+  annotations: true
+  # A PodMonitor, if the cluster has the Prometheus Operator.
+  podMonitor: true
+  # kube-prometheus-stack selects it only by { release: ITS_RELEASE }.
+  podMonitorLabels: {}
+
 # The DaemonSet. It mounts host paths, so its namespace must allow the `privileged` level.
 sidecar:
   enabled: true
   # The destination's URL. The default is the topic `pods` of this release's receivers.
   to: ""
+  # Any client options, such as { sasl.mechanism: SCRAM-SHA-512, spool.bytes_max: 4GiB }.
+  options: {}
+  # With Kafka, an existing topic for watermarks. The verifier needs it to notice a silent node.
+  watermarksTopic: ""
+  # Gives each pod a service.name by OpenTelemetry's rules. Set it for an OTLP destination.
+  serviceNames: false
   # The annotations of pods to add to their records.
   includeAnnotations: []
   # The value of --records: lines, traces or a regex.
@@ -21,18 +46,28 @@ sidecar:
   dockerLogs: /var/lib/docker/containers
   # Further flags of `logdrive sidecar`, such as --parse=json.
   extraArgs: []
-  # For options and credentials, such as a LOGDRIVE_* variable from a Secret.
+  # For credentials: variables and files from Secrets.
   env: []
+  envFrom: []
   extraVolumes: []
   extraVolumeMounts: []
   resources:
     requests: { cpu: 50m, memory: 64Mi }
     limits: { memory: 256Mi }
+  serviceAccount:
+    annotations: {}
+  podLabels: {}
   podAnnotations: {}
   priorityClassName: ""
+  # Without that name, creates a class above ordinary pods, so that those are evicted first.
+  createPriorityClass: true
   nodeSelector: { kubernetes.io/os: linux }
   tolerations:
     - operator: Exists
+  # The default avoids the nodes of Fargate and Virtual Kubelet.
+  affinity: {}
+  # Without maxSurge: a new pod is not ready until the old one has released the checkpoints.
+  updateStrategy: {}
 
 # The StatefulSet, at receivers://RELEASE.NAMESPACE.svc:9092. It meets the `restricted` level.
 receiver:
@@ -41,34 +76,58 @@ receiver:
   # Kubernetes does not let an upgrade change the volumes of a StatefulSet.
   storage: 50Gi
   storageClassName: ""
-  # An existing ReadWriteMany claim for all receivers, instead of a volume each. It enables `verify`.
+  # An existing ReadWriteMany claim for all receivers, instead of a volume each.
   sharedClaim: ""
   # Retention per receiver. The default size is 80% of `storage`.
   keep: 7d
   keepBytes: ""
+  compress: true
   # Further flags of `logdrive receive`, such as those for TLS.
   extraArgs: []
+  env: []
+  envFrom: []
   extraVolumes: []
   extraVolumeMounts: []
   resources:
     requests: { cpu: 100m, memory: 128Mi }
     limits: { memory: 1Gi }
+  serviceAccount:
+    annotations: {}
+  podLabels: {}
   podAnnotations: {}
   priorityClassName: ""
   nodeSelector: { kubernetes.io/os: linux }
   tolerations: []
+  affinity: {}
+  updateStrategy: {}
 
-# The Deployment that runs `logdrive verify --watch` on `receiver.sharedClaim`.
+# The Deployment that runs `logdrive verify --watch`, with a status page at RELEASE-verify:9598.
 verify:
+  enabled: true
   since: 1h
-  # Long enough for the attribute cache of NFS.
+  # Long enough for a sidecar's restart, and for the attribute cache of NFS.
   until: 3m
-  # After scaling the receivers down, their earlier number.
+  # What to read. The default is the sidecar's Kafka topic, or else this release's receivers.
+  urls: []
+  # With `receiver.sharedClaim`, after scaling the receivers down: their earlier number.
   directories: 0
+  # Further flags of `logdrive verify`.
+  extraArgs: []
+  # Without `urls`, it connects to Kafka, or to receivers with TLS, as the sidecar does. An option
+  # here overrides the sidecar's, "" removes it, and a list that is not empty replaces the sidecar's.
+  options: {}
+  env: []
+  envFrom: []
+  extraVolumes: []
+  extraVolumeMounts: []
   resources:
     requests: { cpu: 100m, memory: 64Mi }
     limits: { memory: 512Mi }
+  serviceAccount:
+    annotations: {}
+  podLabels: {}
   podAnnotations: {}
   priorityClassName: ""
   nodeSelector: { kubernetes.io/os: linux }
   tolerations: []
+  affinity: {}

@@ -1,4 +1,4 @@
-{{/* Each takes a dictionary of the `root` context and the `component`: sidecar, receiver or verify. */}}
+{{/* Each takes a dictionary of the `root` context, the `component` and its `values`. */}}
 
 {{- define "logdrive.selector" -}}
 app.kubernetes.io/name: logdrive
@@ -12,25 +12,47 @@ namespace: {{ .root.Release.Namespace | quote }}
 labels: {{- include "logdrive.selector" . | nindent 2 }}
 {{- end }}
 
+{{- define "logdrive.serviceAccount" -}}
+apiVersion: v1
+kind: ServiceAccount
+metadata: {{- include "logdrive.metadata" . | nindent 2 }}
+  annotations: {{ include "logdrive.texts" (.values.serviceAccount).annotations }}
+{{- end }}
+
+{{- define "logdrive.podMetadata" -}}
+{{- $labels := include "logdrive.texts" .values.podLabels | fromJson }}
+{{- $annotations := include "logdrive.texts" .values.podAnnotations | fromJson }}
+{{- if include "logdrive.isOn" (.root.Values.metrics).annotations }}
+{{- $annotations = merge $annotations (dict "prometheus.io/scrape" "true" "prometheus.io/port" "9598") }}
+{{- end -}}
+labels: {{ toJson (merge (include "logdrive.selector" . | fromYaml) $labels) }}
+annotations: {{ toJson $annotations }}
+{{- end }}
+
 {{- define "logdrive.pod" -}}
-{{- $values := get .root.Values .component -}}
 enableServiceLinks: false
 imagePullSecrets: {{ toJson .root.Values.image.pullSecrets }}
-priorityClassName: {{ $values.priorityClassName | quote }}
-nodeSelector: {{ toJson $values.nodeSelector }}
-tolerations: {{ toJson $values.tolerations }}
+priorityClassName: {{ .values.priorityClassName | quote }}
+nodeSelector: {{ toJson .values.nodeSelector }}
+tolerations: {{ toJson .values.tolerations }}
+{{- with .values.affinity }}
+affinity: {{ toJson . }}
+{{- end }}
 {{- end }}
 
 {{- define "logdrive.container" -}}
 {{- $image := .root.Values.image -}}
 {{- $repository := required "set image.repository to where you have pushed the image" $image.repository -}}
-image: "{{ $repository }}:{{ $image.tag | default .root.Chart.AppVersion }}"
+image: "{{ $repository }}:{{ include "logdrive.text" $image.tag | default .root.Chart.AppVersion }}"
 securityContext:
   allowPrivilegeEscalation: false
   readOnlyRootFilesystem: true
   capabilities: { drop: [ALL] }
   seccompProfile: { type: RuntimeDefault }
-resources: {{ toJson (get .root.Values .component).resources }}
+resources: {{ toJson .values.resources }}
+{{- with .values.envFrom }}
+envFrom: {{ toJson . }}
+{{- end }}
 # Recovery after a crash can take minutes on a slow volume.
 startupProbe:
   httpGet: { path: /live, port: metrics }
@@ -47,10 +69,20 @@ readinessProbe:
 {{/* Takes the values of `receiver` instead. */}}
 {{- define "logdrive.keepBytes" -}}
 {{- if .keepBytes }}
-{{- .keepBytes }}
+{{- include "logdrive.text" .keepBytes }}
 {{- else if regexMatch "^[0-9]+Gi$" (toString .storage) }}
 {{- div (mul (trimSuffix "Gi" .storage) 1024 4) 5 }}MiB
 {{- else }}
 {{- fail "set receiver.keepBytes, or give receiver.storage in Gi" }}
 {{- end }}
+{{- end }}
+
+{{/* Takes nothing. These nodes have no host paths, so a DaemonSet's pod would stay pending. */}}
+{{- define "logdrive.withoutVirtualNodes" -}}
+nodeAffinity:
+  requiredDuringSchedulingIgnoredDuringExecution:
+    nodeSelectorTerms:
+      - matchExpressions:
+          - { key: eks.amazonaws.com/compute-type, operator: NotIn, values: [fargate] }
+          - { key: type, operator: NotIn, values: [virtual-kubelet] }
 {{- end }}

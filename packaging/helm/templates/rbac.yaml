@@ -1,9 +1,7 @@
 {{- if .Values.sidecar.enabled }}
-{{- $context := dict "root" . "component" "sidecar" }}
+{{- $context := dict "root" . "component" "sidecar" "values" .Values.sidecar }}
 {{- $role := printf "logdrive:%s:%s" .Release.Namespace .Release.Name }}
-apiVersion: v1
-kind: ServiceAccount
-metadata: {{- include "logdrive.metadata" $context | nindent 2 }}
+{{ include "logdrive.serviceAccount" $context }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole

@@ -1,5 +1,14 @@
 {{- if .Values.receiver.enabled }}
-{{- $context := dict "root" . "component" "receiver" }}
+{{- $context := dict "root" . "component" "receiver" "values" .Values.receiver }}
+{{- $users := include "logdrive.users" . | fromJsonArray }}
+{{- if and (has "writer" $users) (include "logdrive.hasFlag" (list .Values.receiver "--sasl-users")) }}
+{{- fail "auth.writers conflicts with --sasl-users in receiver.extraArgs: put those users in auth.writerSecret" }}
+{{- end }}
+{{- $hasAccount := (.Values.receiver.serviceAccount).annotations }}
+{{- if $hasAccount }}
+{{ include "logdrive.serviceAccount" $context }}
+---
+{{- end }}
 apiVersion: v1
 kind: Service
 metadata:
@@ -34,12 +43,16 @@ spec:
   minReadySeconds: 60
   selector:
     matchLabels: {{- include "logdrive.selector" $context | nindent 6 }}
+  {{- with .Values.receiver.updateStrategy }}
+  updateStrategy: {{ toJson . }}
+  {{- end }}
   template:
-    metadata:
-      labels: {{- include "logdrive.selector" $context | nindent 8 }}
-      annotations: {{ toJson .Values.receiver.podAnnotations }}
+    metadata: {{- include "logdrive.podMetadata" $context | nindent 6 }}
     spec:
       {{- include "logdrive.pod" $context | nindent 6 }}
+      {{- if $hasAccount }}
+      serviceAccountName: {{ .Release.Name }}-receiver
+      {{- end }}
       automountServiceAccountToken: false
       securityContext:
         runAsNonRoot: true
@@ -63,27 +76,48 @@ spec:
             - --dir=/var/lib/logdrive/{{ if .Values.receiver.sharedClaim }}$(POD_NAME){{ else }}data{{ end }}
             # Acknowledged records survive the failure of the node.
             - --sync=100ms
-            - --keep={{ .Values.receiver.keep }}
+            - --keep={{ include "logdrive.text" .Values.receiver.keep }}
             - --keep-bytes={{ include "logdrive.keepBytes" .Values.receiver }}
             - --metrics={{ .Values.listenAddress }}:9598
+            {{- if and (include "logdrive.isOn" .Values.receiver.compress) (not (include "logdrive.hasFlag" (list .Values.receiver "--compress" "--forward"))) }}
+            - --compress
+            {{- end }}
+            {{- if has "reader" $users }}
+            - --sasl-readers=/run/logdrive-reader/users
+            {{- end }}
+            {{- if has "writer" $users }}
+            - --sasl-users=/run/logdrive-writer/users
+            {{- end }}
             {{- range .Values.receiver.extraArgs }}
-            - {{ quote . }}
+            - {{ include "logdrive.text" . | quote }}
             {{- end }}
           env:
             - { name: POD_NAME, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
+            {{- range .Values.receiver.env }}
+            - {{ toJson . }}
+            {{- end }}
           ports:
             - { name: logs, containerPort: 9092 }
             - { name: metrics, containerPort: 9598 }
           volumeMounts:
             - { name: data, mountPath: /var/lib/logdrive }
+            {{- range $users }}
+            - {{ include "logdrive.userMount" (list $ .) }}
+            {{- end }}
             {{- range .Values.receiver.extraVolumeMounts }}
             - {{ toJson . }}
             {{- end }}
+      volumes:
+        {{- range $users }}
+        - {{ include "logdrive.userVolume" (list $ .) }}
+        {{- end }}
+        {{- range .Values.receiver.extraVolumes }}
+        - {{ toJson . }}
+        {{- end }}
       {{- if .Values.receiver.sharedClaim }}
-      {{- $data := dict "name" "data" "persistentVolumeClaim" (dict "claimName" .Values.receiver.sharedClaim) }}
-      volumes: {{ toJson (append .Values.receiver.extraVolumes $data) }}
+        - name: data
+          persistentVolumeClaim: { claimName: {{ quote .Values.receiver.sharedClaim }} }
       {{- else }}
-      volumes: {{ toJson .Values.receiver.extraVolumes }}
   volumeClaimTemplates:
     - metadata:
         name: data

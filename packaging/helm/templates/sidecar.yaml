@@ -1,19 +1,38 @@
 {{- if .Values.sidecar.enabled }}
-{{- $context := dict "root" . "component" "sidecar" }}
+{{- $values := deepCopy .Values.sidecar }}
+{{- $_ := set $values "affinity" ($values.affinity | default (include "logdrive.withoutVirtualNodes" . | fromYaml)) }}
+{{- $context := dict "root" . "component" "sidecar" "values" $values }}
 {{- if not (or .Values.sidecar.to .Values.receiver.enabled) }}
 {{- fail "the sidecar has no destination: set sidecar.to, or enable the receivers" }}
 {{- end }}
-{{- $receivers := printf "receivers://%s.%s.svc:9092/pods" .Release.Name .Release.Namespace }}
+{{- if and $values.watermarksTopic (not (hasPrefix "kafka" ($values.to | default ""))) }}
+{{- fail "sidecar.watermarksTopic needs a kafka:// URL in sidecar.to; receivers need no such topic" }}
+{{- end }}
+{{- $receivers := printf "%s://%s.%s.svc:9092/pods" (include "logdrive.receivers.scheme" .) .Release.Name .Release.Namespace }}
+{{- $logsIn := and (.Values.auth).writers (include "logdrive.sidecar.usesReceivers" .) }}
+{{- if and (not $values.priorityClassName) (include "logdrive.isOn" $values.createPriorityClass) }}
+{{- $_ := set $values "priorityClassName" (printf "logdrive.%s.%s" .Release.Namespace .Release.Name) }}
+apiVersion: scheduling.k8s.io/v1
+kind: PriorityClass
+metadata:
+  name: {{ $values.priorityClassName }}
+  labels: {{- include "logdrive.selector" $context | nindent 4 }}
+# Some clusters admit the system's own classes only in kube-system.
+value: 1000000
+description: Keeps the sidecar on its node for as long as the pods whose logs it reads.
+---
+{{- end }}
 apiVersion: apps/v1
 kind: DaemonSet
 metadata: {{- include "logdrive.metadata" $context | nindent 2 }}
 spec:
   selector:
     matchLabels: {{- include "logdrive.selector" $context | nindent 6 }}
+  {{- with .Values.sidecar.updateStrategy }}
+  updateStrategy: {{ toJson . }}
+  {{- end }}
   template:
-    metadata:
-      labels: {{- include "logdrive.selector" $context | nindent 8 }}
-      annotations: {{ toJson .Values.sidecar.podAnnotations }}
+    metadata: {{- include "logdrive.podMetadata" $context | nindent 6 }}
     spec:
       {{- include "logdrive.pod" $context | nindent 6 }}
       serviceAccountName: {{ .Release.Name }}-sidecar
@@ -36,8 +55,20 @@ spec:
             {{- range .Values.sidecar.includeAnnotations }}
             - {{ printf "--kubernetes-annotation=%s" . | quote }}
             {{- end }}
+            {{- if $values.serviceNames }}
+            - --kubernetes-service-names
+            {{- end }}
+            {{- if not (include "logdrive.hasFlag" (list $values "--drain-on-exit")) }}
+            # A node that is being removed has no next run.
+            - --drain-on-exit
+            {{- end }}
+            {{- range $name, $value := include "logdrive.sidecar.options" . | fromJson }}
+            {{- if $value }}
+            - {{ printf "--set=%s=%s" $name $value | quote }}
+            {{- end }}
+            {{- end }}
             {{- range .Values.sidecar.extraArgs }}
-            - {{ quote . }}
+            - {{ include "logdrive.text" . | quote }}
             {{- end }}
           env:
             - name: NODE_NAME
@@ -54,6 +85,9 @@ spec:
             {{- if .Values.sidecar.dockerLogs }}
             - { name: docker, mountPath: {{ quote .Values.sidecar.dockerLogs }}, readOnly: true }
             {{- end }}
+            {{- if $logsIn }}
+            - {{ include "logdrive.userMount" (list . "writer") }}
+            {{- end }}
             {{- range .Values.sidecar.extraVolumeMounts }}
             - {{ toJson . }}
             {{- end }}
@@ -68,6 +102,9 @@ spec:
         {{- if .Values.sidecar.dockerLogs }}
         - name: docker
           hostPath: { path: {{ quote .Values.sidecar.dockerLogs }} }
+        {{- end }}
+        {{- if $logsIn }}
+        - {{ include "logdrive.userVolume" (list . "writer") }}
         {{- end }}
         {{- range .Values.sidecar.extraVolumes }}
         - {{ toJson . }}

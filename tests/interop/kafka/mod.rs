@@ -15,7 +15,7 @@ mod isolation;
 mod keyed;
 mod leader_changes;
 mod model;
-mod peers;
+pub mod peers;
 mod poison;
 mod reading;
 mod records;

@@ -2,6 +2,8 @@
 //! in for the kubelet: they run the chart's commands, and write tokens and log files.
 
 mod cluster;
+mod kubelet;
+mod release;
 
 use std::net::SocketAddr;
 use std::process::Command;
@@ -13,6 +15,7 @@ use crate::support::process::Running;
 use crate::support::sidecar::Host;
 use crate::support::{certificates, http_get, is_ready, reserved_address, wait};
 use cluster::Cluster;
+use kubelet::pod_template;
 
 const ROOT: &str = env!("CARGO_MANIFEST_DIR");
 const APP: &str = "pod_labels.app";
@@ -34,11 +37,6 @@ fn start_with_chart() -> Cluster {
     cluster
 }
 
-fn pod_template(cluster: &Cluster, workload: &str) -> Value {
-    let line = format!("kubectl get -n monitoring {workload} -o jsonpath={{.spec.template}}");
-    serde_json::from_str(&cluster.run(&line)).unwrap()
-}
-
 /// Returns the command of `workload`, with the addresses and paths of `host`.
 fn command(cluster: &Cluster, workload: &str, host: &Host, metrics: SocketAddr) -> Command {
     let replacements = [
@@ -51,16 +49,7 @@ fn command(cluster: &Cluster, workload: &str, host: &Host, metrics: SocketAddr) 
         ("$(NODE_NAME)", "node-1".to_owned()),
         ("$(POD_NAME)", "logs-receiver-0".to_owned()),
     ];
-    let mut text = pod_template(cluster, workload)["spec"]["containers"][0]["args"].to_string();
-    for (from, to) in replacements {
-        text = text.replace(from, &to);
-    }
-    assert!(!text.contains(".svc") && !text.contains("0.0.0.0"), "{text}");
-    let mut command = Command::new(env!("CARGO_BIN_EXE_logdrive"));
-    command.args(serde_json::from_str::<Vec<String>>(&text).unwrap());
-    command.env("KUBERNETES_SERVICE_HOST", cluster.address.ip().to_string());
-    command.env("KUBERNETES_SERVICE_PORT", cluster.address.port().to_string());
-    command
+    kubelet::command(cluster, workload, &replacements)
 }
 
 /// Writes a token of the sidecar's service account, which is valid while the new `secret` exists.
@@ -90,8 +79,8 @@ fn the_chart_and_the_examples_have_the_least_privileges() {
     let image = concat!("registry.example/logdrive:", env!("CARGO_PKG_VERSION"));
     assert_eq!(receiver["spec"]["containers"][0]["image"], image);
     // As the StatefulSet's controller does.
-    receiver["spec"]["volumes"] =
-        json!([{"name": "data", "persistentVolumeClaim": {"claimName": "data"}}]);
+    let data = json!({"name": "data", "persistentVolumeClaim": {"claimName": "data"}});
+    receiver["spec"]["volumes"].as_array_mut().unwrap().push(data);
     cluster.create_pod("receiver", receiver).unwrap();
     for example in ["deployment/pod", "kubernetes/pod", "kubernetes/node"] {
         let file = format!("{ROOT}/examples/integrations/{example}.yaml");
@@ -106,7 +95,10 @@ fn the_chart_and_the_examples_have_the_least_privileges() {
     let error = install(&cluster, "--set receiver.enabled=false").unwrap_err();
     assert!(error.contains("set sidecar.to"), "{error}");
     install(&cluster, "--set receiver.enabled=false,sidecar.to=kafka://broker/pods").unwrap();
-    assert_eq!(cluster.run("kubectl get -n monitoring statefulsets,services -o name"), "");
+    assert_eq!(
+        cluster.run("kubectl get -n monitoring statefulsets,services -o name"),
+        "service/logs-verify\n"
+    );
 }
 
 #[test]

@@ -78,7 +78,7 @@ pub(super) fn run(
                     State { report: Some(report), servers: findings.servers, error: None };
             }
             // At the start, it is more likely a mistake than an outage.
-            Err(error) if state.lock().report.is_none() && !may_start_early(stored) => {
+            Err(error) if state.lock().report.is_none() && !arguments.keep_trying => {
                 return Err(error);
             }
             Err(error) => {
@@ -94,11 +94,6 @@ pub(super) fn run(
         }
         std::thread::sleep(clock.moment().since(start).max(PAUSE_MIN));
     }
-}
-
-/// Returns whether it may have been deployed together with the clients, before their topics exist.
-fn may_start_early(stored: &Stored<'_>) -> bool {
-    matches!(stored, Stored::Topics(all) if all.iter().any(|it| it.session.watermarks_topic.is_some()))
 }
 
 impl Report {
