@@ -14,6 +14,7 @@ mod bad_peers;
 mod bad_server;
 mod openssl;
 mod private_certificates;
+mod readers;
 mod rotation;
 mod secrets;
 mod tokens;

@@ -19,7 +19,7 @@ mod keyed;
 mod leader_changes;
 mod model;
 mod oauth;
-mod peers;
+pub mod peers;
 mod poison;
 mod reading;
 mod records;
