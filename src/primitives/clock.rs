@@ -161,6 +161,7 @@ pub(crate) fn unix_ms(time: SystemTime) -> i64 {
 }
 
 /// The monotonic clock in nanoseconds since the first call, for callers without a [`Clock`].
+/// That first call allocates, so it must not be left to a signal handler.
 #[allow(clippy::disallowed_methods, reason = "this module is the reader of clocks")]
 pub(crate) fn monotonic_nanos() -> u64 {
     static START: SetOnce<Instant> = SetOnce::new();

@@ -90,6 +90,12 @@ fn a_handler_that_has_interrupted_malloc_can_exit_or_log() {
 }
 
 #[test]
+fn a_signal_that_has_interrupted_malloc_flushes_and_kills() {
+    let log = Host::new().compare("terminated-in-malloc", "flush_on_signal=true");
+    assert_eq!(log, "started\n");
+}
+
+#[test]
 fn the_exit_flushes_before_the_hosts_handlers_and_destructors() {
     let host = Host::new();
     for scenario in ["later-handler", "opened-in-thread"] {

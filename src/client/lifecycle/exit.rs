@@ -181,6 +181,7 @@ pub(crate) fn register(client: Arc<dyn OpenClient>) {
     // The exit may run in a signal handler, which must not allocate.
     state();
     exit_flag::prepare();
+    clock::monotonic_nanos();
     clients::add(&client);
     // Relaxed: the swap only elects the thread that registers the handler.
     if !HAS_HANDLER.swap(true, Ordering::Relaxed) {

@@ -212,6 +212,10 @@ int main(int count, char **arguments) {
   } else if (is(scenario, "terminated")) {
     open_log();
     raise(SIGTERM);
+  } else if (is(scenario, "terminated-in-malloc")) {
+    open_log();
+    is_in_malloc = 1;
+    raise(SIGTERM);
   } else if (is(scenario, "daemon")) {
     open_log();
     CHECK(daemon(1, 1) == 0);
