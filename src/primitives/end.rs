@@ -33,7 +33,7 @@
 //!   * Means: The instance exists.
 //!
 //! An `open` end with a `TIME` is a *watermark*: the running client had accepted `RECORDS` records
-//! by then. Watermarks are neither merged, saved nor retried, because the next one follows soon.
+//! by then. Watermarks are neither merged nor saved, because the next one follows soon.
 //!
 //! An end whose `INSTANCE` begins with the bytes `pause:` is a *pause*: a sidecar may not have read
 //! what was written from `FIRST` to `TIME`. It is stated as `cut`, and withdrawn as `exact`. While

@@ -68,6 +68,19 @@ fn watermarks_and_the_end_go_to_their_own_topic_despite_a_new_leader() {
 }
 
 #[test]
+fn a_watermark_that_a_former_leader_refuses_is_sent_again() {
+    let site = Site::new(MARKS);
+    site.broker.answer_topic_with("lines", FORBIDDEN);
+    site.broker.set_script(&[NOT_LEADER], 0);
+    let client = log_two(&site.config());
+    wait::until("there is a watermark", || site.has("open"));
+    client.close(Duration::ZERO).unwrap_err();
+
+    let refused = site.broker.seen().into_iter().find(|it| it.code == NOT_LEADER).unwrap();
+    assert_eq!(site.stored(MARKS)[0].as_bytes(), refused.values[0]);
+}
+
+#[test]
 fn whoever_delivers_a_backlog_tells_its_end() {
     for uses_drain in [false, true] {
         let site = Site::new(MARKS);

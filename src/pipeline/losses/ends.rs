@@ -3,7 +3,7 @@
 //! ```text
 //! close: the client's own end ---.              .--> the slot, for the next process
 //! sender: a drained orphan's -----+--> Ends ---+
-//! relay: its producers' ---------'              '--> every connected receiver, or `watermarks.topic`
+//! relay: its producers' ---------'              '--> the receivers, or `watermarks.topic`
 //! ```
 //!
 //! An end is no record, so it takes no room in a spool and never appears among the logs.

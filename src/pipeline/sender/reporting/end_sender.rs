@@ -58,6 +58,8 @@ pub(crate) struct EndSender {
     is_failing: bool,
     /// What to tell once this process has delivered a record, if its batches do not carry its name.
     introduction: Option<End>,
+    /// The watermarks that were sent last. A broker may turn out not to lead their partition.
+    sent_watermarks: Vec<End>,
 }
 
 impl EndSender {
@@ -79,6 +81,7 @@ impl EndSender {
             pause: Duration::ZERO,
             save_at: Moment(0),
             is_failing: false,
+            sent_watermarks: Vec::new(),
             introduction: own.map(|own| End::new(own.instance, EndKind::Open, &own.origin)),
         }
     }
@@ -134,6 +137,10 @@ impl EndSender {
             if is_stored {
                 // A watermark can show that the topic works again.
                 self.tell_at = cx.now;
+            } else if *token == WATERMARKS_TOKEN && topic.is_worth_retrying() {
+                for watermark in self.sent_watermarks.drain(..) {
+                    cx.backlog.mailbox().ends().add_watermark(watermark);
+                }
             }
             self.handle_answer(cx, lane, *token, is_stored);
         }
@@ -161,7 +168,8 @@ impl EndSender {
             ends.add_transient(&end);
         }
         if ends.has_watermarks() && !has_unreported && can_send(cx) {
-            send_watermarks(cx, &ends.take_watermarks());
+            self.sent_watermarks = ends.take_watermarks();
+            send_watermarks(cx, &self.sent_watermarks);
         }
         if ends.untold().is_empty() {
             return;

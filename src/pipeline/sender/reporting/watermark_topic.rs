@@ -144,6 +144,11 @@ impl WatermarkTopic {
         }
     }
 
+    /// Returns whether the latest error may pass with new metadata, as after a change of leader.
+    pub(super) fn is_worth_retrying(&self) -> bool {
+        self.is_stale && (1..FAILURES_MAX).contains(&self.failures)
+    }
+
     /// Once a verifier may have seen a watermark, it waits for the end, whatever has failed since.
     pub(super) fn support(&self) -> PeerSupport {
         if self.has_refused && !self.has_stored {
@@ -165,7 +170,7 @@ impl WatermarkTopic {
         self.partitions.as_ref().is_some_and(Vec::is_empty)
     }
 
-    /// Looks for a leader that takes the waiting ends. Returns when to call again, if there is none.
+    /// Looks for a leader that takes the waiting ends. Without one, returns when to call again.
     pub(super) fn search(&mut self, pool: &ConnectionPool, now: Moment) -> Option<Moment> {
         let is_silent = self.unanswered_since.is_some_and(|at| now.since(at) >= LEADER_TIME);
         if self.partitions.is_none() || self.route(pool).is_some() && !is_silent {
