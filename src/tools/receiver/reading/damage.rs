@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use crate::outputs::kafka::wire::evidence::{Damage, DamageKind};
 use crate::primitives::clock::unix_ms;
-use crate::storage::segments::StoredBatch;
+use crate::storage::segments::{Found, StoredBatch};
 
 /// The most places that are remembered or listed. Beyond it, the oldest are omitted.
 pub(super) const PLACES_MAX: usize = 1024;
@@ -17,12 +17,26 @@ pub(super) const PLACES_MAX: usize = 1024;
 pub(super) struct KnownDamage(BTreeMap<(PathBuf, u64), Damage>);
 
 impl KnownDamage {
-    pub(super) fn add(
+    /// Notes what a fetch has `found` in the segment at `path`, which may be its partition's last.
+    pub(super) fn observe(
         &mut self,
         path: &Path,
-        kind: DamageKind,
-        bytes: Range<u64>,
+        found: &Found<'_>,
+        is_last: bool,
     ) -> io::Result<()> {
+        match *found {
+            Found::Batch(batch) => self.add_valid(path, &batch),
+            Found::Torn { position, bytes } if is_last => {
+                self.add(path, DamageKind::Torn, position..position + bytes)?;
+            }
+            Found::Damaged { position, bytes } | Found::Torn { position, bytes } => {
+                self.add(path, DamageKind::Invalid, position..position + bytes)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn add(&mut self, path: &Path, kind: DamageKind, bytes: Range<u64>) -> io::Result<()> {
         self.0.insert((path.to_owned(), bytes.start), describe(path, kind, bytes)?);
 
         if self.0.len() > PLACES_MAX
@@ -34,7 +48,7 @@ impl KnownDamage {
     }
 
     /// Notes a valid `batch`, which dates the damage directly before it.
-    pub(super) fn add_valid(&mut self, path: &Path, batch: &StoredBatch<'_>) {
+    fn add_valid(&mut self, path: &Path, batch: &StoredBatch<'_>) {
         if self.0.is_empty() {
             return;
         }

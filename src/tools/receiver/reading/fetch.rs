@@ -10,7 +10,6 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use crate::batch::plain::PlainBatch;
-use crate::outputs::kafka::wire::evidence::DamageKind;
 use crate::storage::segments::{Found, SegmentReader, layout};
 use crate::tools::receiver::reading::damage::KnownDamage;
 
@@ -76,26 +75,9 @@ impl PositionIndex {
                 && !fetched.is_searching
                 && let Some(found) = reader.next_found()?
             {
-                let batch = match found {
-                    Found::Batch(batch) => batch,
-                    Found::Torn { position, bytes } if Some(segment) == segments.last() => {
-                        self.damage.add(
-                            &segment.path,
-                            DamageKind::Torn,
-                            position..position + bytes,
-                        )?;
-                        continue;
-                    }
-                    Found::Damaged { position, bytes } | Found::Torn { position, bytes } => {
-                        self.damage.add(
-                            &segment.path,
-                            DamageKind::Invalid,
-                            position..position + bytes,
-                        )?;
-                        continue;
-                    }
-                };
-                self.damage.add_valid(&segment.path, &batch);
+                let is_last = Some(segment) == segments.last();
+                self.damage.observe(&segment.path, &found, is_last)?;
+                let Found::Batch(batch) = found else { continue };
 
                 let begin = batch.header.base_offset.cast_unsigned();
                 let after = begin.saturating_add(batch.header.record_count.cast_unsigned().into());
