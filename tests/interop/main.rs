@@ -14,3 +14,4 @@ mod proxy;
 mod sidecar;
 mod syslog;
 mod tls_producer;
+mod verdicts;

@@ -24,3 +24,4 @@ mod sequence_exhaustion;
 mod silences;
 mod single_broker;
 mod topic_recreated;
+mod watermark_topic;
