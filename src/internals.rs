@@ -246,5 +246,5 @@ pub mod sys {
 
 #[cfg(feature = "receiver")]
 pub mod verification {
-    pub use crate::tools::inspect::verification::summary::of_period;
+    pub use crate::tools::consumer::verdict::of_period;
 }

@@ -83,18 +83,20 @@ fn demo(files: &[String]) -> Result<bool, Box<dyn Error>> {
         watched.map(|()| logged)
     })?;
     let until_ms = wall_ms(clock);
+    // Ctrl-C may have come while the third receiver was down.
+    receivers.restart()?;
     let is_flushed = client.flush(FLUSH_DEADLINE).is_ok();
     let stats = client.stats();
     screen.show(&stats, &receivers, clock.moment().since(start), true);
     let closed = client.close(Duration::from_secs(5));
+    let line = verification::of_period(&receivers.url(), since_ms..until_ms)?.unwrap_or_default();
     let dirs = receivers.stop()?;
     if !is_flushed || closed.is_err() {
         println!("  not everything was acknowledged within {FLUSH_DEADLINE:?}");
     }
     let verdict = account::compare(&logged, &dirs)?;
     screen.verdict(&verdict, &stats);
-    let line = verification::of_period(&dirs, since_ms..until_ms)?.unwrap_or_default();
-    println!("\n  The verdict of `logdrive verify`, from the receivers' files alone:\n  {line}");
+    println!("\n  The verdict of `logdrive verify`, over the network:\n  {line}");
     Ok(verdict.is_clean() && stats.refused_total() == 0 && line.starts_with("complete"))
 }
 

@@ -29,7 +29,7 @@ impl Receivers {
         let root = tempfile::tempdir()?;
         let any_port = SocketAddr::from(([127, 0, 0, 1], 0));
         let embedded = [1, 2]
-            .map(|number| Receiver::start(Options::new(any_port, dir(root.path(), number))))
+            .map(|number| Receiver::start(options(any_port, &dir(root.path(), number))))
             .into_iter()
             .collect::<Result<Vec<_>, _>>()?;
         let (child, address) = start_child(any_port, &dir(root.path(), 3))?;
@@ -59,8 +59,11 @@ impl Receivers {
         Ok(())
     }
 
-    /// Restarts the third receiver with the same address and directory.
+    /// Restarts the third receiver with the same address and directory, unless it runs.
     pub fn restart(&mut self) -> Result<(), Box<dyn Error>> {
+        if self.child.is_some() {
+            return Ok(());
+        }
         let (child, _) = start_child(self.addresses[2], &dir(self.root.path(), 3))?;
         self.child = Some(child);
         Ok(())
@@ -77,6 +80,11 @@ impl Receivers {
         }
         Ok([1, 2, 3].map(|number| dir(self.root.path(), number)).to_vec())
     }
+}
+
+/// The verifier reads over the network, which a receiver allows only if it is told to.
+fn options(address: SocketAddr, dir: &Path) -> Options {
+    Options { consumers: true, ..Options::new(address, dir) }
 }
 
 fn dir(root: &Path, number: u32) -> PathBuf {
@@ -105,7 +113,7 @@ fn start_child(address: SocketAddr, dir: &Path) -> Result<(Child, SocketAddr), B
 /// Runs the receiver in the child process until standard input is closed, which also happens if the
 /// parent dies.
 pub fn run_child(address: &str, dir: &str) -> Result<(), Box<dyn Error>> {
-    let receiver = Receiver::start(Options::new(address.parse()?, dir))?;
+    let receiver = Receiver::start(options(address.parse()?, Path::new(dir)))?;
     println!("{}", receiver.local_addr());
     io::stdin().read_to_end(&mut Vec::new())?;
     receiver.shutdown(STOP_DEADLINE)?;

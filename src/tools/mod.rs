@@ -15,9 +15,9 @@ pub(crate) mod address;
 // Fuzz targets need the sidecar's parsers, but not the subcommands.
 #[cfg(all(feature = "cli", not(fuzzing)))]
 pub(crate) mod cli;
-#[cfg(feature = "cli")]
+#[cfg(feature = "receiver")]
 pub(crate) mod connection;
-#[cfg(feature = "cli")]
+#[cfg(feature = "receiver")]
 pub(crate) mod consumer;
 #[doc(hidden)]
 pub mod inspect;
@@ -27,5 +27,5 @@ pub mod receiver;
 pub(crate) mod service;
 #[cfg(feature = "cli")]
 pub(crate) mod sidecar;
-#[cfg(feature = "cli")]
+#[cfg(feature = "receiver")]
 pub(crate) mod stdio;

@@ -1,31 +1,15 @@
 //! The verdict as one line of text.
 
 use std::ops::Range;
-use std::path::PathBuf;
 
 use crate::primitives::clock::UtcMillis;
 use crate::primitives::plural::counted;
-use crate::storage::inspect::source::SourceError;
-use crate::tools::inspect::verification::Period;
-use crate::tools::inspect::verification::directories::Directories;
 use crate::tools::inspect::verification::findings::{Findings, Verdict};
 use crate::tools::inspect::verification::pauses::Pause;
-use crate::tools::inspect::verification::verifier::{Request, Verifier};
 
 /// Scripts compare this line. It is used only if nothing limits the verdict.
 pub(crate) const ALL_CLEAR: &str = "complete: nothing missing, nothing damaged";
 const NO_WATERMARKS: &str = "without watermarks.topic";
-
-/// Verifies `dirs` for the period `times_ms` without waiting, and returns the line.
-///
-/// # Errors
-/// When a directory or file cannot be read.
-pub fn of_period(dirs: &[PathBuf], times_ms: Range<i64>) -> Result<Option<String>, SourceError> {
-    let period = Period { since_ms: times_ms.start, until_ms: times_ms.end };
-    let mut verifier = Verifier::new(Box::new(Directories::new(dirs)), Request::default());
-    verifier.read(period, period.until_ms, &mut |_read, _all| {})?;
-    Ok(line(&Findings::new(verifier.conclude()?, None)))
-}
 
 /// Returns the line, or `None` if there was nothing to verify.
 pub(crate) fn line(findings: &Findings) -> Option<String> {
