@@ -7,6 +7,7 @@ use logdrive::{Client, Config};
 use crate::kafka::chaos::DEADLINE;
 use crate::kafka::peers::{LONG_SESSION, Peer, consume};
 use crate::support::test_env::TestEnv;
+use crate::support::wait;
 
 #[test]
 fn only_an_existing_and_permitted_topic_gets_the_end() {
@@ -16,11 +17,8 @@ fn only_an_existing_and_permitted_topic_gets_the_end() {
         "auto.create.topics.enable=true",
         LONG_SESSION,
     ];
-    let mut kafka = Peer::kafka("kafka-4", 2, &settings);
-    // The leader of the watermarks leads no log partition.
-    for command in
-        ["deny denied", "create lines 1 1", "create marks 1 1", "move lines 1", "move marks 2"]
-    {
+    let mut kafka = Peer::kafka("kafka-4", 1, &settings);
+    for command in ["deny denied", "create lines 1 1", "create marks 1 1"] {
         kafka.execute(command);
     }
 
@@ -55,4 +53,27 @@ fn only_an_existing_and_permitted_topic_gets_the_end() {
     let instance = String::from_utf8(end.key.unwrap()).unwrap();
     let text = String::from_utf8(end.value).unwrap();
     assert!(text.contains(&format!(" {instance} exact 1 - shop ")), "{text}");
+}
+
+#[test]
+fn watermarks_follow_their_partition_to_another_broker() {
+    let mut kafka = Peer::kafka("kafka-4", 2, &[LONG_SESSION]);
+    for command in ["create lines 1 1", "create marks 1 1", "move lines 1"] {
+        kafka.execute(command);
+    }
+    let env = TestEnv::new();
+    let url = env.url_with_scheme("kafka", &[&kafka.bootstrap], "name=shop&watermarks.topic=marks");
+    let client = Client::start(&Config::from_url(&url).unwrap()).unwrap();
+
+    for step in 1..=2 {
+        kafka.execute(&format!("move marks {step}"));
+        client.info("line");
+
+        let watermark = format!(" open {step} - shop ");
+        wait::until("the watermark is stored", || {
+            let stored = consume(&kafka.bootstrap, "marks");
+            stored.iter().any(|it| String::from_utf8_lossy(&it.value).contains(&watermark))
+        });
+    }
+    client.close(DEADLINE).unwrap();
 }
