@@ -56,6 +56,8 @@ use crate::primitives::ids::InstanceId;
 pub(crate) const UNTOLD_MAX: usize = 512;
 /// The longest time between two watermarks of a client that keeps up with its records.
 pub(crate) const WATERMARK_INTERVAL: Duration = Duration::from_secs(15);
+/// In `watermarks.topic`, the record header with the client's log topics, separated by commas.
+pub(crate) const TOPICS_HEADER: &[u8] = b"topics";
 /// The size limit of the text.
 pub(crate) const TEXT_BYTES_MAX: usize = 1024;
 /// The size limit of the name and of the host.

@@ -10,8 +10,8 @@
 //! include those that a deleted loss report named.
 //!
 //! An instance's records are spread over topics and receivers, so its ranges in one directory need
-//! never join. To bound the file, the oldest are replaced by one from 0. Earlier versions also wrote
-//! `COUNT<END`, which is read as `END`.
+//! never join. To bound the file, the oldest are replaced by one from 0. Earlier versions also
+//! wrote `COUNT<END`, which is read as `END`.
 
 use std::collections::BTreeMap;
 use std::fs::OpenOptions;

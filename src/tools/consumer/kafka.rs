@@ -2,7 +2,7 @@
 
 use crate::batch::{HEADER_BYTES, RecordIter, RecordView};
 use crate::config::Settings;
-use crate::primitives::end::End;
+use crate::primitives::end::{End, TOPICS_HEADER};
 use crate::storage::inspect::source::SourceError;
 use crate::storage::segments::Piece;
 use crate::tools::consumer::Consumer;
@@ -19,7 +19,6 @@ use crate::tools::inspect::verification::tally::Tally;
 
 /// The [`Server::name`] of all brokers together.
 pub(crate) const SERVER_NAME: &str = "kafka";
-const TOPICS_HEADER: &[u8] = b"topics";
 
 pub(crate) struct Kafka<'a> {
     topics: &'a [Settings],

@@ -76,9 +76,17 @@ impl Expired {
     }
 
     /// Returns the expired records of an instance that is stored from the number `first_kept` on.
-    pub(super) fn records_of(&self, instance: InstanceId, first_kept: u64) -> Vec<Range<u64>> {
+    /// If retention has not reached `since_ms`, they include all before the last deleted one.
+    pub(super) fn records_of(
+        &self,
+        instance: InstanceId,
+        first_kept: u64,
+        since_ms: i64,
+    ) -> Vec<Range<u64>> {
         let mut expired = Ranges::of(self.listed(instance).cloned());
-        if self.counts.contains_key(&instance) {
+        if self.before_ms.is_some_and(|before_ms| before_ms <= since_ms) {
+            expired.add(0, self.end_of(instance));
+        } else if self.counts.contains_key(&instance) {
             expired.add(0, self.end_of(instance).min(first_kept));
         }
         expired.coverage().covered

@@ -20,11 +20,10 @@ use crate::outputs::session::{Answer, RetryHint, Routing, Topic, TopicState};
 use crate::pipeline::losses::ends::PeerSupport;
 use crate::pipeline::sender::connections::hosts::broker_endpoint;
 use crate::pipeline::sender::connections::pool::ConnectionPool;
-use crate::primitives::end::{End, WATERMARK_INTERVAL};
+use crate::primitives::end::{End, TOPICS_HEADER, WATERMARK_INTERVAL};
 use crate::primitives::ids::{EndpointId, LaneId, Moment};
 use crate::primitives::vec_map::VecSet;
 
-const TOPICS_HEADER: &[u8] = b"topics";
 /// A longer list of topics is omitted.
 const TOPICS_BYTES_MAX: usize = 1024;
 /// How long a leader may take to connect or to respond, before another partition is tried.

@@ -47,8 +47,11 @@ impl Grid {
     /// Moves each limit forward by whole steps, but not beyond that of `wanted`.
     pub(super) fn advance(&mut self, wanted: Period) {
         let Period { since_ms, until_ms } = self.period;
-        self.period.since_ms = last_step(since_ms, self.since_step_ms, wanted.since_ms);
         self.period.until_ms = last_step(until_ms, self.until_step_ms, wanted.until_ms);
+
+        // A step may be longer than the period, which must not shrink.
+        let limit_ms = wanted.since_ms - (wanted.until_ms - self.period.until_ms);
+        self.period.since_ms = last_step(since_ms, self.since_step_ms, limit_ms);
     }
 
     /// Returns the start of the interval that has `time_ms`.
@@ -71,5 +74,32 @@ fn last_step(from_ms: i64, step_ms: Option<i64>, limit_ms: i64) -> i64 {
     match step_ms {
         Some(step_ms) if limit_ms > from_ms => limit_ms - (limit_ms - from_ms) % step_ms,
         Some(_) | None => from_ms,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::tools::inspect::verification::series::Series;
+
+    #[test]
+    fn a_moving_period_keeps_its_length_and_a_bounded_number_of_intervals() {
+        for (length_ms, lag_ms) in [(3_540_000, 60_000), (60_000, 3_600_000)] {
+            let at = |now_ms| Period {
+                since_ms: now_ms - lag_ms - length_ms,
+                until_ms: now_ms - lag_ms,
+            };
+            let mut grid = Grid::new(at(0), Motion { moves_since: true, moves_until: true }, 0);
+            let mut series = Series::default();
+            for now_ms in (0..10_000_000).step_by(7_000) {
+                grid.now_ms = now_ms;
+                grid.advance(at(now_ms));
+                series.advance(&grid);
+                series.add(now_ms, (), &grid);
+                series.add(now_ms * 1_000, (), &grid);
+                assert!(grid.period.until_ms - grid.period.since_ms >= length_ms);
+                assert!(series.iter().count() < 60);
+            }
+        }
     }
 }

@@ -406,7 +406,8 @@ impl InstanceTally {
         if absent.is_empty() {
             return Vec::new();
         }
-        scope.expired.records_of(instance, self.received.first_from(0).unwrap_or(u64::MAX))
+        let first_kept = self.received.first_from(0).unwrap_or(u64::MAX);
+        scope.expired.records_of(instance, first_kept, scope.period.since_ms)
     }
 
     /// Returns the latest time that is known to precede the `absent` record.

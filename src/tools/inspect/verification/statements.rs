@@ -117,7 +117,7 @@ impl Statements {
         self.damage.within(period).is_some()
     }
 
-    /// Returns whether it has sent a watermark since `time_ms`, and no end followed before `period`.
+    /// Returns whether it has sent a watermark since `time_ms`, and no later end before `period`.
     pub(super) fn is_open_since(&self, time_ms: i64, period: Period) -> bool {
         let Some(watermark_ms) = self.watermark_ms else { return false };
         let following = watermark_ms.saturating_sub(CLOCK_LEAD_MS_MAX)..period.since_ms;

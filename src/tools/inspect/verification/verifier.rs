@@ -73,8 +73,8 @@ struct Extent {
     has_stopped: bool,
     /// How much the search for earlier batches has read since it last found a record.
     searched_bytes: u64,
-    /// The time that the receivers' retention had reached at first.
-    expired_ms: Option<i64>,
+    /// An earlier watermark may have outlasted the end of its run, which would then seem silent.
+    has_ends_ms: i64,
 }
 
 impl Extent {
@@ -165,11 +165,13 @@ impl<'a> Verifier<'a> {
         }
         self.tally = Tally::new(grid, self.request.expected);
         let last_ms = if grid.moves_until() { i64::MAX } else { period.until_ms };
+        let expired_ms = self.expired.before_ms.unwrap_or(i64::MIN);
+        let has_ends_ms = expired_ms.saturating_add(RETENTION_LEAD_MS_MAX);
         self.extent = Extent {
             alive_ms: self.alive_ms(),
             margin_ms: MARGIN_MS,
             to_ms: last_ms.saturating_add(MARGIN_MS),
-            expired_ms: self.expired.before_ms,
+            has_ends_ms: has_ends_ms.min(now_ms - SILENCE_MS_MAX),
             ..Extent::default()
         };
 
@@ -332,12 +334,10 @@ impl<'a> Verifier<'a> {
         let period = tally.period();
         let has_unlisted = status.has_earlier && status.store.is_kafka();
         let unlisted_ms = has_unlisted.then_some(extent.unlisted_ms());
-        // A run would seem silent if its end has expired, but not its last watermark.
-        let has_ends_ms = extent.expired_ms.map(|it| it.saturating_add(RETENTION_LEAD_MS_MAX));
         let (account, profiles) = tally.judge(&Scope {
             period,
             alive_ms: self.alive_ms(),
-            remembered_ms: self.silence_start_ms().max(has_ends_ms.unwrap_or(i64::MIN)),
+            remembered_ms: self.silence_start_ms().max(extent.has_ends_ms),
             expired,
             removed_before_ms: status.removed_before_ms.max(unlisted_ms),
             is_partial: status.is_partial(),

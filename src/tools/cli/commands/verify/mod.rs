@@ -20,9 +20,9 @@
 //! runs of its own host, with an unknown end. For other hosts, the answer holds up to their
 //! `last record`.
 //!
-//! Kafka has no ends without `watermarks.topic`. With a period, a run without a later record is then
-//! not `silent`, but has an `unknown_tail`. That limits `complete_until`, but does not change the
-//! verdict. With a URL, duplicates are counted but not compared.
+//! Kafka has no ends without `watermarks.topic`. With a period, a run without a later record is
+//! then not `silent`, but has an `unknown_tail`. That limits `complete_until`, but does not change
+//! the verdict. With a URL, duplicates are counted but not compared.
 //!
 //! Older clients and receivers do not record ends, so `--expect` states them. Records with the same
 //! number must be equal in key, value and attributes. Up to 262,144 repeated numbers are compared,

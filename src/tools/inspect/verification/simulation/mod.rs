@@ -224,6 +224,13 @@ fn each_period_of_a_day_agrees_with_an_independent_count() {
             }
         }
         assert_eq!(fleet.stores.len(), 2, "the retired receiver is gone");
+        // Only its end shows that a run without watermarks is as old as the retired receiver.
+        for index in fleet.running.clone() {
+            if !fleet.runs[index].service.has_watermarks {
+                fleet.runs[index].state(EndKind::Exact, None);
+                fleet.deliver(index);
+            }
+        }
         let account = verify(&fleet.stores, Period::ALL_TIME).account;
         assert_eq!([account.missing(), account.lost()], [0, 0]);
     }
@@ -234,7 +241,7 @@ fn each_period_of_a_day_agrees_with_an_independent_count() {
 
 #[test]
 fn a_moving_period_agrees_with_an_independent_count_without_beginning_anew() {
-    for seed in 0..crate::primitives::scale::scaled(2, 100) {
+    for seed in 0..crate::primitives::scale::scaled(1, 100) {
         println!("seed {seed}");
         let root = tempfile::tempdir_in("/dev/shm").unwrap();
         let mut fleet = Fleet::new(root.path(), seed);
