@@ -72,6 +72,7 @@ sidecar:
 # The StatefulSet, at receivers://RELEASE.NAMESPACE.svc:9092. It meets the `restricted` level.
 receiver:
   enabled: true
+  # After scaling down, the removed receivers' records are missing for `verify.since`.
   replicas: 3
   # Kubernetes does not let an upgrade change the volumes of a StatefulSet.
   storage: 50Gi

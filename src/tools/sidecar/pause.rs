@@ -35,6 +35,12 @@ impl Pause {
         Duration::from_nanos(now.abs_diff(self.until)) >= WATERMARK_INTERVAL
     }
 
+    /// Returns the statement of a pause that goes on, which covers the time until the next one.
+    pub(crate) fn ongoing(self) -> Self {
+        let lead = WATERMARK_INTERVAL + LAG_MAX;
+        Self { until: self.until.saturating_add(lead.as_nanos() as u64), ..self }
+    }
+
     pub(crate) fn tell(&self, reporter: &EndReporter) {
         let kind = if self.is_withdrawn { EndKind::Exact } else { EndKind::Cut };
         let mut end = reporter.create(self.id, kind);
@@ -58,8 +64,8 @@ impl Outage {
     /// Returns the pause if it has to be stated `now`.
     pub(crate) fn observe(&mut self, is_failing: bool, now: u64) -> Option<Pause> {
         if !is_failing {
-            self.since = None;
-            return self.stated.take().map(|pause| Pause { until: now, ..pause });
+            *self = Self::default();
+            return None;
         }
 
         let since = *self.since.get_or_insert(now);
@@ -69,7 +75,7 @@ impl Outage {
             Some(pause) if pause.is_outdated(now) => Some(Pause { until: now, ..pause }),
             None | Some(_) => return None,
         };
-        self.stated
+        self.stated.map(Pause::ongoing)
     }
 }
 
@@ -79,14 +85,14 @@ mod tests {
     use crate::tools::sidecar::time::SECOND;
 
     #[test]
-    fn an_outage_is_stated_while_it_lasts_and_at_its_end_unless_it_is_brief() {
+    fn an_outage_is_stated_while_it_lasts_unless_it_is_brief() {
         let mut outage = Outage::default();
         let mut stated = Vec::new();
         for second in 0..60 {
             stated.extend(outage.observe(matches!(second, 1..4 | 10..35), second * SECOND));
         }
         let times = Vec::from_iter(stated.iter().map(|it| it.from / SECOND..it.until / SECOND));
-        assert_eq!(times, [10..15, 10..30, 10..35]);
+        assert_eq!(times, [10..35, 10..50]);
         assert!(stated.iter().all(|pause| pause.id == stated[0].id));
     }
 }

@@ -101,7 +101,8 @@ impl Coverage {
 
     /// States a pause up to now that nothing withdraws.
     pub(super) fn on_missed(&mut self) {
-        self.state();
+        let pause = self.extend();
+        self.untold.extend(pause);
         self.stated = None;
     }
 
@@ -114,7 +115,8 @@ impl Coverage {
             None => has_problem || self.scans.front().is_some_and(is_late),
         };
         if is_due {
-            self.state();
+            let pause = self.extend();
+            self.untold.extend(pause.map(Pause::ongoing));
         }
         // After its successor, so that no reader finds the rest of its time complete.
         self.untold.extend(ended);
@@ -124,7 +126,8 @@ impl Coverage {
     pub(super) fn stop(&mut self, table: &Table, has_problem: bool) {
         let ended = self.advance(table, has_problem);
         if self.read_until != self.scanned_at || has_problem || !self.scans.is_empty() {
-            self.state();
+            let pause = self.extend();
+            self.untold.extend(pause);
         }
         self.untold.extend(ended);
     }
@@ -163,13 +166,13 @@ impl Coverage {
         ended.map(|pause| Pause { until: self.now, is_withdrawn: true, ..pause })
     }
 
-    fn state(&mut self) {
-        // A run that follows no files vouches for none.
+    /// Returns the pause from `read_until` to now, unless this run follows no files.
+    fn extend(&mut self) -> Option<Pause> {
         if self.scanned_at == 0 {
-            return;
+            return None;
         }
         let pause = self.stated.get_or_insert_with(|| Pause::new(self.read_until, self.now));
         pause.until = self.now;
-        self.untold.push(*pause);
+        Some(*pause)
     }
 }

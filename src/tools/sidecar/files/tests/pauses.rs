@@ -143,7 +143,7 @@ fn a_source_that_stays_behind_vouches_for_what_it_has_reached() {
         rig.round(1_000);
     }
     assert!(!is_doubted(&rig, written[5]));
-    assert!(written[45..74].iter().all(|time| is_doubted(&rig, *time)));
+    assert!(written[45..].iter().all(|time| is_doubted(&rig, *time)));
     rig.run(30);
     assert!(written.iter().all(|time| !is_doubted(&rig, *time)));
 }
@@ -154,7 +154,7 @@ fn an_unreadable_path_is_a_pause_while_it_lasts() {
     symlink("1.log", rig.path("shop_web_1/app/1.log")).unwrap();
     let start = rig.now.wall;
     rig.run(40);
-    assert!(is_doubted(&rig, start) && is_doubted(&rig, start + 20 * SECOND));
+    assert!(is_doubted(&rig, start) && is_doubted(&rig, rig.now.wall));
     rig.remove("shop_web_1/app/1.log");
     rig.append("shop_web_1/app/1.log", LINE);
     rig.run(12);
