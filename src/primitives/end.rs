@@ -33,7 +33,7 @@
 //!   * Means: The instance exists.
 //!
 //! An `open` end with a `TIME` is a *watermark*: the running client had accepted `RECORDS` records
-//! by then. Watermarks are neither merged, saved nor retried, because the next one follows soon.
+//! by then. Watermarks are neither merged nor saved, because the next one follows soon.
 //!
 //! An end whose `INSTANCE` begins with the bytes `pause:` is a *pause*: a sidecar may not have read
 //! what was written from `FIRST` to `TIME`. It is stated as `cut`, and withdrawn as `exact`. While
@@ -56,6 +56,8 @@ use crate::primitives::ids::InstanceId;
 pub(crate) const UNTOLD_MAX: usize = 512;
 /// The longest time between two watermarks of a client that keeps up with its records.
 pub(crate) const WATERMARK_INTERVAL: Duration = Duration::from_secs(15);
+/// In `watermarks.topic`, the record header with the client's log topics, separated by commas.
+pub(crate) const TOPICS_HEADER: &[u8] = b"topics";
 /// The size limit of the text.
 pub(crate) const TEXT_BYTES_MAX: usize = 1024;
 /// The size limit of the name and of the host.

@@ -94,8 +94,9 @@ impl Cluster {
         self.settings.session.request_timeout
     }
 
-    pub(super) fn has_proxy(&self) -> bool {
-        self.settings.proxy.route.has_proxy()
+    pub(super) fn is_proxied(&self, host: &Endpoint) -> bool {
+        let (name, port) = &host.name;
+        self.settings.proxy.route.proxy_for(name, *port).is_some()
     }
 
     /// Returns the hosts of the URL or from discovery, and those on standby.

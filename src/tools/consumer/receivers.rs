@@ -131,7 +131,7 @@ impl Receivers {
     /// Gives each address of `host` a remote, and returns them.
     fn locate(&mut self, cluster: &SharedCluster, host: Endpoint) -> Vec<Endpoint> {
         let mut endpoints = Vec::new();
-        if !cluster.borrow().has_proxy() {
+        if !cluster.borrow().is_proxied(&host) {
             for address in host.name.to_socket_addrs().into_iter().flatten() {
                 endpoints.push(Endpoint { address: Some(address), ..host.clone() });
             }

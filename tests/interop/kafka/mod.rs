@@ -28,3 +28,4 @@ mod sequence_exhaustion;
 mod silences;
 mod single_broker;
 mod topic_recreated;
+mod watermark_topic;

@@ -20,11 +20,10 @@ use crate::outputs::session::{Answer, RetryHint, Routing, Topic, TopicState};
 use crate::pipeline::losses::ends::PeerSupport;
 use crate::pipeline::sender::connections::hosts::broker_endpoint;
 use crate::pipeline::sender::connections::pool::ConnectionPool;
-use crate::primitives::end::{End, WATERMARK_INTERVAL};
+use crate::primitives::end::{End, TOPICS_HEADER, WATERMARK_INTERVAL};
 use crate::primitives::ids::{EndpointId, LaneId, Moment};
 use crate::primitives::vec_map::VecSet;
 
-const TOPICS_HEADER: &[u8] = b"topics";
 /// A longer list of topics is omitted.
 const TOPICS_BYTES_MAX: usize = 1024;
 /// How long a leader may take to connect or to respond, before another partition is tried.
@@ -144,6 +143,11 @@ impl WatermarkTopic {
         }
     }
 
+    /// Returns whether the latest error may pass with new metadata, as after a change of leader.
+    pub(super) fn is_worth_retrying(&self) -> bool {
+        self.is_stale && (1..FAILURES_MAX).contains(&self.failures)
+    }
+
     /// Once a verifier may have seen a watermark, it waits for the end, whatever has failed since.
     pub(super) fn support(&self) -> PeerSupport {
         if self.has_refused && !self.has_stored {
@@ -165,7 +169,7 @@ impl WatermarkTopic {
         self.partitions.as_ref().is_some_and(Vec::is_empty)
     }
 
-    /// Looks for a leader that takes the waiting ends. Returns when to call again, if there is none.
+    /// Looks for a leader that takes the waiting ends. Without one, returns when to call again.
     pub(super) fn search(&mut self, pool: &ConnectionPool, now: Moment) -> Option<Moment> {
         let is_silent = self.unanswered_since.is_some_and(|at| now.since(at) >= LEADER_TIME);
         if self.partitions.is_none() || self.route(pool).is_some() && !is_silent {
