@@ -170,7 +170,7 @@ fn child_process() {
                 log(step);
                 command == "fork-and-die" || client.clone().close(wait::TIMEOUT).is_ok()
             })),
-            "flush" => _ = client.flush(wait::TIMEOUT).unwrap(),
+            "flush" => client.flush(wait::TIMEOUT).unwrap(),
             "finish" => {
                 log(step);
                 wait::until("the backlog is empty", || client.stats().sender.stored == 0);

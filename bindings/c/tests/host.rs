@@ -96,6 +96,15 @@ fn a_signal_that_has_interrupted_malloc_flushes_and_kills() {
 }
 
 #[test]
+fn a_child_does_not_inherit_the_locks_of_a_host_name_lookup() {
+    let dir = tempfile::tempdir().unwrap();
+    let program = support::compile("c/lookup.c", &[], dir.path());
+    let url = format!("receivers://logs.invalid:9092/app?ring.dir={}", dir.path().display());
+
+    support::succeed(Command::new(program).arg(url));
+}
+
+#[test]
 fn the_exit_flushes_before_the_hosts_handlers_and_destructors() {
     let host = Host::new();
     for scenario in ["later-handler", "opened-in-thread"] {

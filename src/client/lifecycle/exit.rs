@@ -185,7 +185,7 @@ pub(crate) fn register(client: Arc<dyn OpenClient>) {
     clients::add(&client);
     // Relaxed: the swap only elects the thread that registers the handler.
     if !HAS_HANDLER.swap(true, Ordering::Relaxed) {
-        crate::sys::gssapi::register_handlers();
+        crate::sys::process::gate::register_handlers();
         exit::register(at_exit);
         exit::register_last(at_exit);
     }

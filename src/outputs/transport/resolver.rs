@@ -4,13 +4,14 @@
 
 use std::collections::VecDeque;
 use std::io;
-use std::net::{IpAddr, SocketAddr, ToSocketAddrs};
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
 use crate::outputs::transport::poller::Waker;
 use crate::outputs::transport::route::Route;
 use crate::primitives::ids::EndpointId;
 use crate::primitives::own_thread;
+use crate::sys::process::gate;
 use crate::sys::sync::mutex::Mutex;
 
 /// The limit on queued lookups. A new request for an endpoint replaces its queued one.
@@ -108,12 +109,11 @@ fn resolve_all(shared: &Mutex<LookupQueue>, waker: &Waker, route: &Route) {
         };
         let Some((endpoint, host, port)) = request else { return };
         let addresses = match route.proxy_for(&host, port) {
-            Some(proxy) => proxy.to_socket_addrs().map_err(|error| {
+            Some(proxy) => gate::look_up(proxy.0, proxy.1).map_err(|error| {
                 io::Error::new(error.kind(), format!("proxy {}: {error}", proxy.0))
             }),
-            None => (host.as_str(), port).to_socket_addrs(),
+            None => gate::look_up(&host, port),
         };
-        let addresses = addresses.map(Iterator::collect);
         shared.lock().answers.push(Resolved { endpoint, host, port, addresses });
         waker.wake();
     }

@@ -5,7 +5,7 @@
 //! because they would take a secret elsewhere.
 
 use std::io;
-use std::net::{SocketAddr, ToSocketAddrs};
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use zeroize::Zeroizing;
@@ -17,6 +17,7 @@ use crate::outputs::transport::blocking::Connection;
 use crate::outputs::transport::proxy::Tunnel;
 use crate::outputs::transport::tls::{Connector, Files, TlsError, Verification};
 use crate::outputs::transport::{Socket, SocketOptions};
+use crate::sys::process::gate;
 
 /// The content type of the result of [`form`].
 pub(super) const FORM: &str = "application/x-www-form-urlencoded";
@@ -85,11 +86,11 @@ impl HttpClient {
     fn connect(&self, url: &HttpUrl) -> Result<Connection, String> {
         let proxy = self.proxy.route.proxy_for(&url.host, url.port);
         let (host, port) = proxy.unwrap_or((&url.host, url.port));
-        let addresses = (host, port).to_socket_addrs();
+        let addresses = gate::look_up(host, port);
         let addresses = addresses.map_err(|error| format!("cannot resolve {host}: {error}"))?;
 
         let mut causes = Vec::new();
-        for address in addresses.take(ADDRESSES_MAX) {
+        for address in addresses.into_iter().take(ADDRESSES_MAX) {
             let cause = match self.connect_to(address, url) {
                 Ok(connection) => return Ok(connection),
                 Err(error) if proxy.is_some() => format!("via the proxy {host}: {error}"),

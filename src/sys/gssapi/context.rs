@@ -3,9 +3,9 @@
 use std::ffi::c_int;
 use std::ptr::null_mut;
 
-use crate::sys::gssapi::gate::Guard;
 use crate::sys::gssapi::library::{Buffer, Handle, KeyValues, Oid, OidSet};
 use crate::sys::gssapi::{Error, Tickets};
+use crate::sys::process::gate::Guard;
 
 /// 1.2.840.113554.1.2.2.
 const KERBEROS: Oid = oid(b"\x2a\x86\x48\x86\xf7\x12\x01\x02\x02");

@@ -7,7 +7,8 @@ use std::ffi::{CStr, CString};
 use std::ptr::{null, null_mut};
 
 use crate::sys::gssapi::library::{Creds, Handle, KeytabEntry, text};
-use crate::sys::gssapi::{Error, Library, c_string, gate};
+use crate::sys::gssapi::{Error, Library, c_string};
+use crate::sys::process::gate;
 
 /// How the host in a service's principal is treated.
 #[derive(Clone, Copy)]

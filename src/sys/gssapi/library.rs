@@ -2,7 +2,8 @@
 
 use std::ffi::{CStr, c_char, c_int, c_uint, c_void};
 
-use crate::sys::gssapi::{Error, gate};
+use crate::sys::gssapi::Error;
+use crate::sys::process::gate;
 use crate::sys::sync::set_once::SetOnce;
 
 /// It depends on libkrb5, so its handle also finds that library's functions.

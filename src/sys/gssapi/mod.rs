@@ -5,16 +5,14 @@
 //! the thread is changed.
 //!
 //! Any call except [`Library::load`] and dropping [`Tickets`] may block, and during exit for ever.
-//! It must run in a thread that nothing joins. `gate` says why.
+//! It must run in a thread that nothing joins. `process::gate` says why.
 
 mod context;
-mod gate;
 mod krb5;
 mod library;
 mod tickets;
 
 pub(crate) use context::SecurityContext;
-pub(crate) use gate::register_handlers;
 pub(crate) use library::Library;
 pub(crate) use tickets::Tickets;
 

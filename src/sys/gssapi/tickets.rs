@@ -4,9 +4,9 @@ use std::ffi::{CString, OsStr};
 use std::os::unix::ffi::OsStrExt;
 use std::time::Duration;
 
-use crate::sys::gssapi::gate::Guard;
 use crate::sys::gssapi::krb5::{Cache, Context, HostName};
 use crate::sys::gssapi::{Error, Library, c_string};
+use crate::sys::process::gate::Guard;
 use crate::sys::sync::mutex::Mutex;
 
 /// One ticket-granting ticket, and the service tickets that were obtained with it.

@@ -9,6 +9,7 @@ pub(crate) mod cgroup;
 pub(crate) mod cpu;
 pub(crate) mod exit;
 pub(crate) mod fork;
+pub(crate) mod gate;
 pub(crate) mod group;
 pub(crate) mod per_process;
 

@@ -8,7 +8,7 @@
 //! `/etc/resolv.conf`, following its search rules. The file is reread each time.
 
 use std::io::ErrorKind;
-use std::net::{IpAddr, SocketAddr, TcpStream, ToSocketAddrs};
+use std::net::{IpAddr, SocketAddr, TcpStream};
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -23,6 +23,7 @@ use rsdns::records::data::Srv;
 use crate::outputs::transport::discovery::{DiscoveryError, HostSource, Hosts, checked};
 use crate::outputs::transport::host::own_name;
 use crate::primitives::vec_map::VecMap;
+use crate::sys::process::gate;
 
 /// How long one name server may take, over all its retries.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
@@ -132,7 +133,7 @@ fn best_targets(records: &[Srv]) -> Hosts {
 
 fn is_reachable((name, port): &(String, u16)) -> bool {
     let accepts = |address| TcpStream::connect_timeout(&address, REACH_TIMEOUT).is_ok();
-    (name.as_str(), *port).to_socket_addrs().is_ok_and(|mut addresses| addresses.any(accepts))
+    gate::look_up(name, *port).is_ok_and(|addresses| addresses.into_iter().any(accepts))
 }
 
 #[cfg(test)]

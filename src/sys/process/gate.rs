@@ -1,34 +1,38 @@
-//! Keeps our threads out of the Kerberos library during a fork, and from the exit on.
+//! Keeps our threads out of `getaddrinfo` and the Kerberos library during a fork.
 //!
-//! The library has global locks and no fork handlers, so a child could inherit a held lock and
-//! hang. Its destructors run at exit, and a thread that uses it afterwards aborts the process.
+//! Both have global locks and no fork handlers, so a child could inherit a held lock and hang. The
+//! Kerberos library also stays closed from the exit on, because its destructors then run, and a
+//! thread that uses it afterwards aborts the process.
 //!
-//! A thread that waits for a KDC holds no such lock, and counts as outside meanwhile. But a request
-//! begins with `getaddrinfo`, whose locks a child would inherit too, and the library does not say
-//! when that is over. An unanswered request therefore gets a short time.
+//! A *request* is a lookup or an exchange with a KDC. It holds such locks only before and after its
+//! wait for the network, and does not say when that is. A fork therefore gives it a short time.
 
 use std::cell::Cell;
+use std::io;
 use std::marker::PhantomData;
+use std::net::{SocketAddr, ToSocketAddrs};
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use crate::sys::errno;
 use crate::sys::process::exit;
+use crate::sys::thread::cancel;
 
 const PAUSE: Duration = Duration::from_millis(1);
 /// How long a fork or the exit waits. Only DNS or a file server keeps a thread inside that long.
 const PAUSES_MAX: u32 = 1_000;
-/// How long all forks together wait after a request to a KDC has begun.
+/// How long all forks together wait after a request has begun.
 const REQUEST_PAUSES_MAX: usize = 250;
 
-/// The number of threads in the library.
+/// The number of threads in the Kerberos library.
 static INSIDE: AtomicUsize = AtomicUsize::new(0);
-/// The number of requests to a KDC in progress.
+/// The number of requests in progress.
 static REQUESTS: AtomicUsize = AtomicUsize::new(0);
 /// What is left of `REQUEST_PAUSES_MAX` for the latest request.
 static REQUEST_PAUSES: AtomicUsize = AtomicUsize::new(0);
-/// The number of forks and exits in progress.
-static CLOSERS: AtomicUsize = AtomicUsize::new(0);
+/// The number of forks in progress.
+static FORKS: AtomicUsize = AtomicUsize::new(0);
+static IS_EXITING: AtomicBool = AtomicBool::new(false);
 /// Whether a wait has timed out and no thread has left since, so that waiting again is useless.
 static IS_STUCK: AtomicBool = AtomicBool::new(false);
 /// This is not a `Once`, because a child that was forked during registration would block on it.
@@ -38,21 +42,21 @@ thread_local! {
     static IS_INSIDE: Cell<bool> = const { Cell::new(false) };
 }
 
-/// The calling thread's permission to use the library. Guards may be nested.
-pub(super) struct Guard {
+/// The calling thread's permission to use the Kerberos library. Guards may be nested.
+pub(in crate::sys) struct Guard {
     is_outermost: bool,
     _not_send: PhantomData<*const ()>,
 }
 
 impl Guard {
     /// Waits until no fork is in progress. During exit, it never returns.
-    pub(super) fn acquire() -> Self {
+    pub(in crate::sys) fn acquire() -> Self {
         let is_outermost = !IS_INSIDE.get();
         enter();
         Self { is_outermost, _not_send: PhantomData }
     }
 
-    pub(super) fn try_acquire() -> Option<Self> {
+    pub(in crate::sys) fn try_acquire() -> Option<Self> {
         let is_outermost = !IS_INSIDE.get();
         if try_enter() { Some(Self { is_outermost, _not_send: PhantomData }) } else { None }
     }
@@ -72,29 +76,56 @@ pub(crate) fn register_handlers() {
     // Relaxed: only elects one thread.
     if !HAS_HANDLERS.swap(true, Ordering::Relaxed) {
         // SAFETY: the handlers cannot unwind, and the child's only writes atomics.
-        unsafe { libc::pthread_atfork(Some(close), Some(reopen), Some(reset)) };
-        exit::register(close);
+        unsafe { libc::pthread_atfork(Some(before_fork), Some(after_fork), Some(reset)) };
+        exit::register(at_exit);
     }
 }
 
+/// Returns the addresses of `host`. The lookup begins once no fork is in progress.
+pub(crate) fn look_up(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
+    // SeqCst, all: see `try_enter`.
+    loop {
+        while FORKS.load(Ordering::SeqCst) > 0 {
+            std::thread::sleep(PAUSE);
+        }
+        add_request();
+        if FORKS.load(Ordering::SeqCst) == 0 {
+            break;
+        }
+        remove_request();
+    }
+
+    let addresses = (host, port).to_socket_addrs().map(Iterator::collect);
+    remove_request();
+    addresses
+}
+
 /// Suspends the caller's guard while it waits for a KDC.
-pub(super) fn begin_request() {
-    // SeqCst: `close` must see the request once it sees that the thread has left.
-    REQUEST_PAUSES.store(REQUEST_PAUSES_MAX, Ordering::SeqCst);
-    REQUESTS.fetch_add(1, Ordering::SeqCst);
+pub(in crate::sys) fn begin_request() {
+    add_request();
     leave();
 }
 
-pub(super) fn end_request() {
-    // SeqCst: see `begin_request`.
-    REQUESTS.fetch_sub(1, Ordering::SeqCst);
+pub(in crate::sys) fn end_request() {
+    remove_request();
     enter();
+}
+
+fn add_request() {
+    // SeqCst: a fork must see the request once it sees that the thread has left.
+    REQUEST_PAUSES.store(REQUEST_PAUSES_MAX, Ordering::SeqCst);
+    REQUESTS.fetch_add(1, Ordering::SeqCst);
+}
+
+fn remove_request() {
+    // SeqCst: see `add_request`.
+    REQUESTS.fetch_sub(1, Ordering::SeqCst);
 }
 
 /// Takes one pause from the time of an unanswered request. Returns false if there is none.
 fn take_request_pause() -> bool {
     let take = |left: usize| left.checked_sub(1);
-    // SeqCst: see `begin_request`.
+    // SeqCst: see `add_request`.
     REQUESTS.load(Ordering::SeqCst) > 0
         && REQUEST_PAUSES.fetch_update(Ordering::SeqCst, Ordering::SeqCst, take).is_ok()
 }
@@ -119,9 +150,9 @@ fn try_enter() -> bool {
         return true;
     }
 
-    // SeqCst: this and `close` each write one counter and read the other, so one sees the other.
+    // SeqCst: this and a fork each write one counter and read the other, so one sees the other.
     INSIDE.fetch_add(1, Ordering::SeqCst);
-    if CLOSERS.load(Ordering::SeqCst) > 0 {
+    if FORKS.load(Ordering::SeqCst) > 0 || IS_EXITING.load(Ordering::SeqCst) {
         // SeqCst: as above.
         INSIDE.fetch_sub(1, Ordering::SeqCst);
         return false;
@@ -130,13 +161,24 @@ fn try_enter() -> bool {
     true
 }
 
-extern "C" fn close() {
-    let _errno = errno::save();
+extern "C" fn before_fork() {
     // SeqCst: see `try_enter`.
-    CLOSERS.fetch_add(1, Ordering::SeqCst);
+    FORKS.fetch_add(1, Ordering::SeqCst);
+    wait_for_threads();
+}
+
+extern "C" fn at_exit() {
+    // SeqCst: see `try_enter`.
+    IS_EXITING.store(true, Ordering::SeqCst);
+    wait_for_threads();
+}
+
+fn wait_for_threads() {
+    let _errno = errno::save();
+    let _held = cancel::hold_off();
 
     for _ in 0..PAUSES_MAX {
-        // SeqCst: as above. Relaxed: publishes nothing.
+        // SeqCst: see `try_enter`. Relaxed: publishes nothing.
         let is_in_use = INSIDE.load(Ordering::SeqCst) > 0 && !IS_STUCK.load(Ordering::Relaxed);
         if !is_in_use && !take_request_pause() {
             return;
@@ -147,16 +189,17 @@ extern "C" fn close() {
     IS_STUCK.store(true, Ordering::Relaxed);
 }
 
-extern "C" fn reopen() {
+extern "C" fn after_fork() {
     // SeqCst: see `try_enter`.
-    CLOSERS.fetch_sub(1, Ordering::SeqCst);
+    FORKS.fetch_sub(1, Ordering::SeqCst);
 }
 
 extern "C" fn reset() {
     // Relaxed: the child has one thread.
-    for counter in [&INSIDE, &REQUESTS, &CLOSERS] {
+    for counter in [&INSIDE, &REQUESTS, &FORKS] {
         counter.store(0, Ordering::Relaxed);
     }
-    // Relaxed: as above.
+    // Relaxed, both: as above.
+    IS_EXITING.store(false, Ordering::Relaxed);
     IS_STUCK.store(false, Ordering::Relaxed);
 }
