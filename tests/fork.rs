@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use logdrive::{Client, Config, Event, Severity};
 use support::ReceiverProcess;
+use support::endpoint::Endpoint;
 use support::process::{fork, status_of, wait_for};
 use support::test_env::slots_below;
 
@@ -421,6 +422,42 @@ fn credential_reload_resumes_after_a_failed_thread_start() {
         });
         true
     }));
+}
+
+#[test]
+fn a_child_that_cannot_read_the_secret_logs_in_with_its_parents() {
+    const BASIC: &str = "Basic c2hvcDpzZWNyZXQ=";
+    let accept = |proof: &'static str| {
+        Endpoint::start(move |request| match request.contains(proof) {
+            true => (200, r#"{"access_token":"issued"}"#.to_owned()),
+            false => (401, String::new()),
+        })
+    };
+    let issuer = accept(BASIC);
+    let oauth = format!("oauthbearer&sasl.token_url=http://{}/token", issuer.address);
+
+    for (mechanism, proof) in [("plain", BASIC), (&oauth, "Bearer issued")] {
+        let server = accept(proof);
+        let dir = tempfile::tempdir().unwrap();
+        let password = dir.path().join("password");
+        let url = format!(
+            "http://{}/logs?sasl.mechanism={mechanism}&sasl.username=shop&sasl.password_file={}\
+             &sasl.insecure_cleartext=true&ring.dir={}/ring",
+            server.address,
+            password.display(),
+            dir.path().display()
+        );
+        assert!(Client::open(&url).is_err(), "the open needs the secret");
+
+        std::fs::write(&password, "secret").unwrap();
+        let client = Client::open(&url).unwrap();
+        std::fs::remove_file(&password).unwrap();
+
+        wait_for(fork(|| {
+            client.log(Severity::Info, "child").unwrap();
+            client.clone().close(DEADLINE).unwrap().sender.delivered == 1
+        }));
+    }
 }
 
 /// The child holds copies of all the dead parent's descriptors.

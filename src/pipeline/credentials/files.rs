@@ -8,8 +8,9 @@ use std::sync::Arc;
 use zeroize::Zeroizing;
 
 use super::error::CredentialsError;
-use super::keyring::{HttpSecrets, Keyring};
+use super::keyring::Keyring;
 use super::renewer::{Fetched, Source};
+use crate::config::secrets::{HttpSecrets, Secrets};
 use crate::config::{
     HeaderTemplate, ProxySettings, SaslMechanism, SaslSettings, Settings, TlsSettings, quoting,
 };
@@ -31,7 +32,7 @@ pub(super) struct FileSource {
     headers: Vec<HeaderTemplate>,
     proxy: ProxySettings,
     /// What was last read, in order to detect changes.
-    seen: Option<(Material, Option<Secret>, HttpSecrets)>,
+    seen: Option<Secrets>,
 }
 
 impl FileSource {
@@ -57,17 +58,44 @@ impl FileSource {
 
     /// Reads all credentials. Returns `None` if they are unchanged.
     pub(super) fn read(&mut self) -> Result<Option<Keyring>, CredentialsError> {
-        let material = self.files().read()?;
-        let secret = read_secret(&self.sasl)?;
-        let now = (material, secret, self.http_secrets()?);
-        if self.seen.as_ref() == Some(&now) {
+        let secrets = self.secrets()?;
+        if self.seen.as_ref() == Some(&secrets) {
             return Ok(None);
         }
-        let connector = if self.has_tls { Some(self.connector_of(&now.0)?) } else { None };
-        let sasl = now.1.clone().map(|secret| self.credentials(secret)).transpose()?;
-        let http = now.2.clone();
-        self.seen = Some(now);
-        Ok(Some(Keyring { connector, sasl: sasl.flatten().map(Arc::new), http }))
+        self.accept(secrets).map(Some)
+    }
+
+    /// Reads the credentials for the start of a pipeline, or else takes those of the client's open.
+    pub(super) fn read_first(&mut self, settings: &Settings) -> Result<Keyring, CredentialsError> {
+        let initial = &settings.initial_secrets;
+        let outcome = self.secrets().and_then(|secrets| self.accept(secrets));
+        if let Some(secrets) = initial.get() {
+            return outcome.or_else(|_| self.accept(secrets.clone()));
+        }
+
+        if let Some(mut secrets) = self.seen.clone() {
+            if secrets.sasl.is_none() {
+                // An issuer may have one.
+                secrets.sasl = read_secret(&settings.sasl)?;
+            }
+            initial.set(secrets);
+        }
+        outcome
+    }
+
+    pub(super) fn secrets(&self) -> Result<Secrets, CredentialsError> {
+        let tls = self.files().read()?;
+        let sasl = read_secret(&self.sasl)?;
+        Ok(Secrets { tls, sasl, http: self.http_secrets()? })
+    }
+
+    fn accept(&mut self, secrets: Secrets) -> Result<Keyring, CredentialsError> {
+        let connector = if self.has_tls { Some(self.connector_of(&secrets.tls)?) } else { None };
+        let sasl = secrets.sasl.clone().map(|secret| self.credentials(secret)).transpose()?;
+        let http = secrets.http.clone();
+
+        self.seen = Some(secrets);
+        Ok(Keyring { connector, sasl: sasl.flatten().map(Arc::new), http })
     }
 
     fn http_secrets(&self) -> Result<HttpSecrets, CredentialsError> {

@@ -4,8 +4,8 @@ use std::io;
 use std::sync::Arc;
 
 use crate::config::Settings;
-use crate::outputs::request::CustomHeader;
-use crate::outputs::sasl::{Credentials, NONCE_BYTES, Secret};
+use crate::config::secrets::HttpSecrets;
+use crate::outputs::sasl::{Credentials, NONCE_BYTES};
 use crate::outputs::session::ConnectionInfo;
 use crate::outputs::transport::Socket;
 #[cfg(feature = "http")]
@@ -58,11 +58,4 @@ impl Keyring {
         }
         Ok(ConnectionInfo { now, host, port, credentials, headers: &self.http.headers, nonce })
     }
-}
-
-#[derive(Clone, Debug, Default, PartialEq)]
-pub(crate) struct HttpSecrets {
-    pub headers: Vec<CustomHeader>,
-    /// The proxy's `user:password`.
-    pub proxy: Option<Secret>,
 }

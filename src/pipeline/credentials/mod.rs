@@ -26,6 +26,7 @@ pub(crate) mod http;
 mod jwt;
 mod kerberos;
 mod keyring;
+mod late_issuer;
 #[cfg(feature = "http")]
 mod oauth;
 #[cfg(feature = "http")]
@@ -45,6 +46,7 @@ use crate::primitives::ids::Moment;
 pub(crate) use error::CredentialsError;
 use files::FileSource;
 pub(crate) use keyring::Keyring;
+use late_issuer::LateIssuer;
 use renewer::{Renewer, Source};
 use schedule::Schedule;
 use token_command::TokenCommand;
@@ -54,7 +56,7 @@ use token_command::TokenCommand;
 fn issuer(settings: &Settings) -> Result<Option<Box<dyn Source<Credentials>>>, CredentialsError> {
     #[cfg(feature = "http")]
     if let Some(url) = settings.sasl.token_endpoint() {
-        return Ok(Some(Box::new(oauth::OauthClient::new(settings, url)?)));
+        return Ok(Some(Box::new(oauth::OauthClient::new(settings, url))));
     }
     #[cfg(all(feature = "http", feature = "tls"))]
     if settings.aws.signs() {
@@ -67,6 +69,13 @@ fn issuer(settings: &Settings) -> Result<Option<Box<dyn Source<Credentials>>>, C
         return Ok(Some(Box::new(TokenCommand::new(command, &settings.sasl))));
     }
     Ok(None)
+}
+
+/// Reads the secrets of a client whose pipeline starts later. That start reports a failure.
+pub(crate) fn read_initial_secrets(settings: &Settings) {
+    if let Ok(secrets) = FileSource::new(settings, false).secrets() {
+        settings.initial_secrets.set(secrets);
+    }
 }
 
 /// How the credentials have changed since a connection was opened.
@@ -96,9 +105,15 @@ impl CredentialReloader {
     /// Reads the credentials from files and the environment. An issuer is not asked here, but in
     /// the background once `CredentialReloader::poll` is called.
     pub(crate) fn start(settings: &Settings, waker: Waker) -> Result<Self, CredentialsError> {
-        let issuer = issuer(settings)?;
+        let is_open = settings.initial_secrets.get().is_some();
+        let mut issuer = issuer(settings);
+        if issuer.is_err() && is_open {
+            issuer = Ok(Some(Box::new(LateIssuer(settings.clone()))));
+        }
+        let issuer = issuer?;
+
         let mut files = FileSource::new(settings, issuer.is_some());
-        let keyring = files.read()?.unwrap_or_default();
+        let keyring = files.read_first(settings)?;
 
         let tls = &settings.tls;
         let schedule = || Schedule::new(tls.reload_interval, tls.is_reload_interval_set.0);
@@ -116,7 +131,7 @@ impl CredentialReloader {
     #[cfg(feature = "cli")]
     pub(crate) fn check(settings: &Settings) -> Result<(), CredentialsError> {
         let issuer = issuer(settings)?;
-        FileSource::new(settings, issuer.is_some()).read().map(drop)
+        FileSource::new(settings, issuer.is_some()).read_first(settings).map(drop)
     }
 
     /// Returns the current credentials, or `None` until the issuer has returned its first.

@@ -15,6 +15,7 @@ use super::http::{FORM, HttpClient, Request, escape, form};
 use super::jwt;
 use super::redact::quote;
 use super::renewer::{Fetched, Source};
+use crate::config::secrets::InitialSecrets;
 use crate::config::{HttpUrl, SaslSettings, Settings};
 use crate::outputs::http::Response;
 use crate::outputs::sasl::{Credentials, Secret};
@@ -44,16 +45,14 @@ pub(super) struct OauthClient {
     http: HttpClient,
     url: HttpUrl,
     sasl: SaslSettings,
+    initial_secrets: InitialSecrets,
     /// The methods to try, in order.
     methods: Vec<Method>,
 }
 
 impl OauthClient {
-    /// Fails if the secret or the assertion cannot be read.
-    pub(super) fn new(settings: &Settings, url: HttpUrl) -> Result<Self, CredentialsError> {
+    pub(super) fn new(settings: &Settings, url: HttpUrl) -> Self {
         let sasl = settings.sasl.clone();
-        read_secret(&sasl)?;
-
         let mut http = HttpClient::new(settings);
         if !url.is_tls && url.is_loopback() {
             // The unencrypted secret must stay on this host.
@@ -63,7 +62,19 @@ impl OauthClient {
             Some(_) => vec![Method::Assertion, Method::AssertionGrant],
             None => vec![Method::Basic, Method::Post, Method::UnescapedBasic],
         };
-        Ok(Self { http, url, sasl, methods })
+        Self { http, url, sasl, initial_secrets: settings.initial_secrets.clone(), methods }
+    }
+
+    fn log_in_as_at_open(
+        &mut self,
+        unreadable: CredentialsError,
+    ) -> Result<Fetched<Credentials>, CredentialsError> {
+        let initial = self.initial_secrets.get().and_then(|secrets| secrets.sasl.clone());
+        let Some(secret) = initial else { return Err(unreadable) };
+
+        self.log_in(secret.expose()).map_err(|cause| {
+            CredentialsError::Issuer(format!("sasl.token_url {}: {cause}; {unreadable}", self.url))
+        })
     }
 
     fn log_in(&mut self, secret: &[u8]) -> Result<Fetched<Credentials>, String> {
@@ -165,7 +176,10 @@ impl OauthClient {
 
 impl Source<Credentials> for OauthClient {
     fn fetch(&mut self) -> Result<Fetched<Credentials>, CredentialsError> {
-        let secret = read_secret(&self.sasl)?;
+        let secret = match read_secret(&self.sasl) {
+            Ok(secret) => secret,
+            Err(unreadable) => return self.log_in_as_at_open(unreadable),
+        };
         self.log_in(secret.as_ref().map_or(&[], Secret::expose)).map_err(|cause| {
             CredentialsError::Issuer(format!("sasl.token_url {}: {cause}", self.url))
         })

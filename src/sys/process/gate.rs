@@ -83,12 +83,13 @@ pub(crate) fn register_handlers() {
 
 /// Returns the addresses of `host`. The lookup begins once no fork is in progress.
 pub(crate) fn look_up(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
-    // SeqCst, all: see `try_enter`.
     loop {
+        // SeqCst: see `try_enter`.
         while FORKS.load(Ordering::SeqCst) > 0 {
             std::thread::sleep(PAUSE);
         }
         add_request();
+        // SeqCst: as above.
         if FORKS.load(Ordering::SeqCst) == 0 {
             break;
         }
