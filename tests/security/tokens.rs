@@ -215,3 +215,14 @@ fn incomplete_or_unsafe_options_are_refused() {
         assert!(error.contains(expected) && !error.contains("hunter"), "{error}");
     }
 }
+
+#[test]
+fn drain_asks_for_a_token_command_that_is_not_stored() {
+    let env = TestEnv::new();
+    let url = url(&env, reserved_address(), "sasl.token_command=false&name=shop");
+    log_one(&url).close(Duration::ZERO).unwrap_err();
+
+    let output = run(&["drain", env.ring_dir().to_str().unwrap(), "--name", "shop"], &[]);
+
+    assert!(output.contains("pass --set sasl.token_command=VALUE"), "{output}");
+}

@@ -55,12 +55,24 @@ pub(super) fn obstacle(slot: &FoundSlot) -> Option<String> {
 /// Returns the configuration that sends `group` to its own destination, with the options in `set`.
 pub(super) fn to_stored(group: &[&FoundSlot], set: &[String]) -> Result<Config, Box<dyn Error>> {
     let url = stored_url(group[0]).ok_or("its URL is not stored; pass --to URL")?;
-    let config = to_url(group, &url.text, set, &|_| true, false)?;
-    if let Some(option) = stored_url::missing_option(&url, &config.settings()?) {
+    let not_stored = |option: &str| {
         let advice = format!("pass --set {option}=VALUE, or --to URL");
-        return Err(format!("{option} is not stored, as it may hold a secret; {advice}").into());
+        format!("{option} is not stored, as it may hold a secret; {advice}").into()
+    };
+
+    // Without its command, the other options of such a login are invalid.
+    let command = "sasl.token_command";
+    let lacks_command =
+        url.withheld.contains(&command) && !set.iter().any(|it| it.starts_with(command));
+    let config = match to_url(group, &url.text, set, &|_| true, false) {
+        Err(_) if lacks_command => return Err(not_stored(command)),
+        outcome => outcome?,
+    };
+
+    match stored_url::missing_option(&url, &config.settings()?) {
+        Some(option) => Err(not_stored(option)),
+        None => Ok(config),
     }
-    Ok(config)
 }
 
 fn stored_url(slot: &FoundSlot) -> Option<StoredUrl> {
