@@ -126,3 +126,42 @@ fn the_status_page_names_the_hosts_and_receivers_at_fault() {
         assert!(get("/").contains(text), "{text}: {}", get("/"));
     }
 }
+
+#[test]
+fn a_watcher_names_a_wiped_receiver_but_not_a_restarted_one() {
+    let env = TestEnv::new();
+    let [kept, wiped] = [reserved_address(), reserved_address()];
+    let dirs = [0, 1].map(|index| env.receiver_dir(index).display().to_string());
+    let start_with_job = |index, address| {
+        let receiver = start(&env, index, address);
+        let client = env.client(&[address], "name=job");
+        client.info("done");
+        client.close(wait::TIMEOUT).unwrap();
+        let uptime = env.receiver_dir(index).join("uptime");
+        wait::until("it is up", || fs::metadata(&uptime).is_ok_and(|it| it.len() > 0));
+        receiver
+    };
+    let receivers = [start_with_job(0, kept), start_with_job(1, wiped)];
+
+    let watch = |sources: &[String]| {
+        let out = tempfile::NamedTempFile::new().unwrap();
+        let mut command = Command::new(env!("CARGO_BIN_EXE_logdrive"));
+        command.args(["verify", "--watch", "--since", "10m", "--until", "0s"]).args(sources);
+        let process = Running::start(command.stdout(out.reopen().unwrap()));
+        wait::until("it has a result", || fs::read_to_string(&out).unwrap().contains("complete"));
+        (process, out)
+    };
+    let (_remote, remote_out) = watch(&[format!("receivers://{kept},{wiped}/app")]);
+    let (_local, local_out) = watch(&dirs);
+
+    for receiver in receivers {
+        receiver.terminate();
+    }
+    fs::remove_dir_all(&dirs[1]).unwrap();
+    let _receivers = [start_with_job(0, kept), start_with_job(1, wiped)];
+
+    for (out, name) in [(remote_out, &wiped.to_string()), (local_out, &dirs[1])] {
+        let line = format!("UNKNOWN: records may be missing; cannot read {name} (what it stored");
+        wait::until(&line, || fs::read_to_string(&out).unwrap().contains(&line));
+    }
+}

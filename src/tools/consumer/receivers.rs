@@ -25,6 +25,7 @@ use crate::tools::inspect::account::Account;
 use crate::tools::inspect::expired::Expired;
 use crate::tools::inspect::scanner::Turn;
 use crate::tools::inspect::timeline::{self, Location, Source as _};
+use crate::tools::inspect::verification::histories::History;
 use crate::tools::inspect::verification::source::{
     self, Relevance, Server, Starts, Status, Step, Store,
 };
@@ -207,6 +208,17 @@ impl Receivers {
         self.consumer.rescan()
     }
 
+    fn histories(&self) -> Vec<History> {
+        let mut histories = Vec::new();
+        for (remote, Server { name, problem }) in self.distinct().zip(self.servers()) {
+            if problem.is_none() {
+                let uptime = remote.uptime.clone();
+                histories.push(History { number: remote.number, name, uptime });
+            }
+        }
+        histories
+    }
+
     fn servers(&self) -> Vec<Server> {
         let mut servers = Vec::new();
         for Remote { endpoint, .. } in self.distinct() {
@@ -272,6 +284,7 @@ impl source::Source for Receivers {
             store: Store::Receivers { partitions: self.consumer.partitions().count() as u64 },
             servers: self.servers(),
             uptimes,
+            histories: self.histories(),
             has_earlier: self.consumer.partitions().any(Partition::has_earlier_records),
             is_outdated: self.remotes.iter().any(|remote| remote.has_restarted),
             ..Status::default()

@@ -24,7 +24,7 @@ pub(super) struct Remote {
     pub cluster: SharedCluster,
     pub endpoint: Endpoint,
     /// Tells it from the others, whatever its address.
-    number: usize,
+    pub number: usize,
     /// When its name last had its address.
     pub located_ms: i64,
     /// The ID of its process, once it has stated one.

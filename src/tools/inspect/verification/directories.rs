@@ -14,6 +14,7 @@ use crate::storage::segments::{Deleted, layout, uptime};
 use crate::tools::inspect::account::{Account, Damage};
 use crate::tools::inspect::expired::Expired;
 use crate::tools::inspect::scanner::{ScannedFile, Scanner};
+use crate::tools::inspect::verification::histories::History;
 use crate::tools::inspect::verification::segment_check::SegmentCheck;
 use crate::tools::inspect::verification::source::{Relevance, Source, Starts, Status, Step};
 use crate::tools::inspect::verification::tally::{Place, Tally};
@@ -49,11 +50,20 @@ impl<'a> Directories<'a> {
         Self { dirs, positions: vec![Positions::default(); dirs.len()], ..Self::default() }
     }
 
+    fn histories(&self) -> Result<Vec<History>, SourceError> {
+        let mut histories = Vec::new();
+        for (number, dir) in self.dirs.iter().enumerate() {
+            let uptime = uptime::read(dir).map_err(source::error_at(dir))?;
+            histories.push(History { number, name: dir.display().to_string(), uptime });
+        }
+        Ok(histories)
+    }
+
     /// Returns nothing if a receiver is too old to record its uptime.
-    fn uptimes(&self) -> Result<Vec<Vec<Range<i64>>>, SourceError> {
+    fn uptimes(&self, histories: &[History]) -> Result<Vec<Vec<Range<i64>>>, SourceError> {
         let mut uptimes = Vec::new();
-        for dir in self.dirs {
-            let of_dir = uptime::read(dir).map_err(source::error_at(dir))?;
+        for (dir, history) in self.dirs.iter().zip(histories) {
+            let of_dir = history.uptime.clone();
             if of_dir.is_empty() && !source::files(std::slice::from_ref(dir), None)?.is_empty() {
                 return Ok(Vec::new());
             }
@@ -146,8 +156,10 @@ impl Source for Directories<'_> {
         }
 
         let vanished_ms = self.scanner.as_ref().and_then(Scanner::newest_vanished).map(unix_ms);
+        let histories = self.histories()?;
         Ok(Status {
-            uptimes: self.uptimes()?,
+            uptimes: self.uptimes(&histories)?,
+            histories,
             has_earlier: self.has_skipped,
             is_outdated: vanished_ms > expired.before_ms,
             ..Status::default()

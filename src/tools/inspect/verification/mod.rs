@@ -27,6 +27,7 @@ pub(crate) mod directories;
 pub(crate) mod downtime;
 pub(crate) mod findings;
 pub(crate) mod grid;
+pub(crate) mod histories;
 mod instance;
 mod losses;
 pub(crate) mod pauses;

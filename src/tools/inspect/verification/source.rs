@@ -6,6 +6,7 @@ use crate::primitives::end::End;
 use crate::storage::inspect::source::SourceError;
 use crate::tools::inspect::account::Account;
 use crate::tools::inspect::expired::Expired;
+use crate::tools::inspect::verification::histories::History;
 use crate::tools::inspect::verification::tally::Tally;
 
 /// Stored batches and ends. It keeps its positions, and so returns each of them once.
@@ -103,6 +104,8 @@ pub(crate) struct Status {
     pub servers: Vec<Server>,
     /// When each receiver was up. It is empty unless that is known of all.
     pub uptimes: Vec<Vec<Range<i64>>>,
+    /// Those of the receivers that could be read.
+    pub histories: Vec<History>,
     /// Whether there are batches before the time from which they were listed.
     pub has_earlier: bool,
     /// Whether batches that were read may have been lost since.

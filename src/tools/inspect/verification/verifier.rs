@@ -20,6 +20,7 @@ use crate::primitives::ids::InstanceId;
 use crate::storage::inspect::source::SourceError;
 use crate::tools::inspect::expired::{Expired, WATERMARK_AGE_MS};
 use crate::tools::inspect::verification::grid::{Grid, Motion};
+use crate::tools::inspect::verification::histories::Histories;
 use crate::tools::inspect::verification::profile::Profile;
 use crate::tools::inspect::verification::source::{Source, Starts, Status, Store};
 use crate::tools::inspect::verification::tally::Tally;
@@ -61,6 +62,8 @@ pub(crate) struct Verifier<'a> {
     expired: Expired,
     status: Status,
     extent: Extent,
+    /// It is kept when counting begins anew.
+    histories: Histories,
 }
 
 /// What has been read since counting began. Times are Unix milliseconds.
@@ -98,6 +101,7 @@ impl<'a> Verifier<'a> {
             expired: Expired::default(),
             status: Status::default(),
             extent: Extent::default(),
+            histories: Histories::default(),
         }
     }
 
@@ -235,6 +239,7 @@ impl<'a> Verifier<'a> {
 
         // Retention updates its list before it deletes a segment, so the list is read last.
         self.status = self.source.status(&mut self.expired, self.tally.now_ms())?;
+        self.histories.update(&self.status, self.tally.now_ms());
         Ok(bytes)
     }
 
@@ -364,6 +369,7 @@ impl<'a> Verifier<'a> {
     pub(crate) fn conclude(&mut self) -> Result<Judgement, SourceError> {
         let mut judgement = self.judge();
         self.source.add_damage(&self.tally, &mut judgement.account)?;
+        self.histories.report(judgement.period.since_ms, &mut judgement.servers);
         self.tally.forget_unlisted(&judgement.account);
         Ok(judgement)
     }
