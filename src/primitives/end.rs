@@ -161,9 +161,11 @@ impl End {
         }
     }
 
-    /// Returns whether it says that records were logged, or may have been lost.
-    pub(crate) fn has_records(&self) -> bool {
+    /// Returns whether it says that records were logged, or may have been lost, or follows a
+    /// watermark, after which a verifier waits for it.
+    pub(crate) fn must_be_told(&self) -> bool {
         self.records > 0
+            || self.first_ms.is_some() && self.time_ms.is_some()
             || self.is_pause()
             || !self.refused.is_empty()
             || matches!(self.kind, EndKind::Cut | EndKind::Damaged)

@@ -22,22 +22,33 @@ struct Count {
 
 #[derive(Default)]
 pub(super) struct Watermarks {
+    /// Whether they begin before the first record.
+    starts_at_once: bool,
     /// The latest count, and when it was first seen.
     seen: Option<Count>,
     taken: Option<Count>,
-    /// When the first record was seen.
+    /// When the first count was seen.
     first_at: Option<Moment>,
     is_due: bool,
     uncommitted: Option<End>,
 }
 
 impl Watermarks {
+    pub(super) fn new(starts_at_once: bool) -> Self {
+        Self { starts_at_once, ..Self::default() }
+    }
+
     /// Notes that the client has numbered `records` by `now`.
     pub(super) fn observe(&mut self, records: u64, now: Moment) {
         // A client without records tells no end either.
-        if records == 0 {
+        if records == 0 && !self.starts_at_once {
             return;
         }
+        // The first records get their watermark as soon as in any other client.
+        if self.taken.take_if(|taken| taken.records == 0 && records > 0).is_some() {
+            self.first_at = None;
+        }
+
         let unchanged = self.seen.filter(|seen| seen.records == records);
         let seen = *self.seen.insert(unchanged.unwrap_or(Count { records, at: now }));
         let first_at = *self.first_at.get_or_insert(now);

@@ -38,7 +38,7 @@ pub(crate) fn tell_at_close(shared: &DestinationContext, own: Option<&End>, rest
     for instance in left.into_iter().take(LEFT_SLOTS_MAX) {
         ends.add_transient(&End::new(instance, EndKind::Open, &origin));
     }
-    if let Some(own) = own.filter(|own| own.has_records()) {
+    if let Some(own) = own.filter(|own| own.must_be_told()) {
         ends.add_transient(own);
     }
     drop(ends);
@@ -65,7 +65,7 @@ pub(crate) fn await_told(shared: &DestinationContext, rest: Duration) {
     // `drain` may have nothing else to deliver, and then needs the time to connect.
     let is_patient = is_unconnected
         && shared.settings.client.is_command
-        && ends.untold().iter().any(End::has_records);
+        && ends.untold().iter().any(End::must_be_told);
     drop(ends);
     let limit = if is_patient { rest } else { rest.min(WAIT_MAX) };
     let until = shared.clock.moment().after(limit.max(WAIT_MIN));
@@ -81,8 +81,8 @@ pub(crate) fn note_untold(shared: &DestinationContext, own: Option<&End>, slot: 
     let ends = shared.mailbox.ends();
     let mut untold = ends.untold().to_vec();
     let is_needed = |end: &End| match ends.peer_support {
-        PeerSupport::Supported => end.has_records(),
-        PeerSupport::Unknown => end.has_records() && end.instance != shared.instance,
+        PeerSupport::Supported => end.must_be_told(),
+        PeerSupport::Unknown => end.must_be_told() && end.instance != shared.instance,
         PeerSupport::Refused | PeerSupport::Unsupported => false,
     };
     let must_stay = untold.iter().any(is_needed);

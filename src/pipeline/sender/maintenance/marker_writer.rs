@@ -57,7 +57,7 @@ impl MarkerWriter {
         if let Some(time_left) = time_left.filter(|it| !it.is_zero()) {
             cx.wake_by(cx.now.after(time_left));
         }
-        let has_untold = is_failing && mailbox.ends().untold().iter().any(End::has_records);
+        let has_untold = is_failing && mailbox.ends().untold().iter().any(End::must_be_told);
         let has_backlog = has_untold || time_left.is_some_and(|it| is_failing || it.is_zero());
         let end = cx.backlog.own().slot.pending().end;
         let is_outdated = self.has_failed || end != self.written_end;
