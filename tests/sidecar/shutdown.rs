@@ -8,6 +8,20 @@ use std::process::{Command, Stdio};
 
 use crate::Host;
 
+/// Starts a sidecar that drains on exit, and to which the permissions of `private` apply.
+pub fn start_without_access(host: &mut Host, private: &Path) {
+    let mut command =
+        host.command(&["--tail", &host.pattern(), "--start=beginning", "--drain-on-exit"]);
+    // Root ignores permissions unless it loses these capabilities.
+    if fs::File::open(private).is_ok() {
+        let mut limited = Command::new("setpriv");
+        limited.args(["--bounding-set=-dac_override,-dac_read_search", "--inh-caps=-all"]);
+        limited.arg(command.get_program()).args(command.get_args());
+        command = limited;
+    }
+    host.sidecar = Some(command.stderr(Stdio::piped()).spawn().unwrap());
+}
+
 /// Starts a sidecar, then appends `text` to its file and sends SIGTERM before it can read that.
 fn terminate_after(host: &mut Host, arguments: &[&str], text: &str) -> Option<i32> {
     let mut file = fs::File::create(host.log("a.log")).unwrap();
@@ -43,16 +57,7 @@ fn failed_drain(change: impl FnOnce(&Path)) -> String {
     fs::write(host.log("a.log"), "readable\n").unwrap();
     fs::write(&private, "private\n").unwrap();
     fs::set_permissions(&private, fs::Permissions::from_mode(0o000)).unwrap();
-    let mut command =
-        host.command(&["--tail", &host.pattern(), "--start=beginning", "--drain-on-exit"]);
-    // Root ignores permissions unless it loses these capabilities.
-    if fs::File::open(&private).is_ok() {
-        let mut limited = Command::new("setpriv");
-        limited.args(["--bounding-set=-dac_override,-dac_read_search", "--inh-caps=-all"]);
-        limited.arg(command.get_program()).args(command.get_args());
-        command = limited;
-    }
-    host.sidecar = Some(command.stderr(Stdio::piped()).spawn().unwrap());
+    start_without_access(&mut host, &private);
     host.record("readable");
     change(&private);
     host.signal("-TERM");

@@ -1,8 +1,10 @@
 //! What `verify` says of the times in which a sidecar was away.
 
 use std::fs;
+use std::os::unix::fs::PermissionsExt;
 
 use crate::Host;
+use crate::shutdown::start_without_access;
 use crate::support::{test_env, wait};
 
 /// Returns whether `verify --strict` passes, and its last line.
@@ -35,4 +37,75 @@ fn a_restart_is_complete_but_a_pod_that_goes_meanwhile_is_unknown() {
     host.stop();
     let (passes, line) = verdict(&host);
     assert!(!passes && line.contains("UNKNOWN") && !line.contains("LOST"), "{line}");
+}
+
+/// Has `rotate` put the line "missed" into `a.log.1` between two runs, and makes that unreadable.
+fn check_unreadable_rotation(rotate: fn(&Host)) {
+    let mut host = Host::new();
+    fs::write(host.log("a.log"), "first\n").unwrap();
+    host.start(&["--start=beginning", "--tail", &host.pattern()]);
+    host.record("first");
+    host.stop();
+
+    rotate(&host);
+    let rotated = host.log("a.log.1");
+    fs::set_permissions(&rotated, fs::Permissions::from_mode(0o000)).unwrap();
+    fs::write(host.log("a.log"), "last\n").unwrap();
+    start_without_access(&mut host, &rotated);
+    host.record("last");
+    host.signal("-TERM");
+    let output = host.sidecar.take().unwrap().wait_with_output().unwrap();
+    assert_eq!(output.status.code(), Some(1), "{output:?}");
+    let (passes, line) = verdict(&host);
+    assert!(!passes && line.contains("may not have read"), "{line}");
+
+    fs::set_permissions(&rotated, fs::Permissions::from_mode(0o600)).unwrap();
+    host.start(&["--tail", &host.pattern()]);
+    host.record("missed");
+    host.stop();
+    let (passes, line) = verdict(&host);
+    assert!(passes, "{line}");
+}
+
+#[test]
+fn a_rotated_file_that_has_grown_is_unknown_until_it_is_readable() {
+    check_unreadable_rotation(|host| {
+        fs::write(host.log("a.log"), "first\nmissed\n").unwrap();
+        fs::rename(host.log("a.log"), host.log("a.log.1")).unwrap();
+    });
+}
+
+#[test]
+fn a_rotated_file_that_was_never_seen_is_unknown_until_it_is_readable() {
+    check_unreadable_rotation(|host| {
+        fs::rename(host.log("a.log"), host.log("a.log.2")).unwrap();
+        fs::write(host.log("a.log.1"), "missed\n").unwrap();
+    });
+}
+
+#[test]
+fn a_sidecar_without_records_is_listed_and_ends() {
+    let mut host = Host::new();
+    let dirs = [host.env.receiver_dir(0)];
+    let report = || {
+        let (_, output) = test_env::run("verify", &dirs, &["--since=10m"]);
+        String::from_utf8(output).unwrap()
+    };
+    let runs = || report().lines().filter(|line| line.starts_with("sidecar ")).count();
+    fs::write(host.log("a.log"), "first\n").unwrap();
+    host.start(&["--start=beginning", "--tail", &host.pattern()]);
+    host.record("first");
+    host.stop();
+
+    host.start(&["--tail", &host.pattern()]);
+    wait::until("the idle run is listed", || runs() == 2);
+    host.signal("-KILL");
+    host.start(&["--tail", &host.pattern()]);
+    wait::until("its successor is listed", || runs() == 3);
+    host.stop();
+
+    let report = report();
+    assert_eq!(report.matches("  ended ").count(), 3, "{report}");
+    let (passes, line) = verdict(&host);
+    assert!(passes, "{line}");
 }

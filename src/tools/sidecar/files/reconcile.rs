@@ -80,6 +80,8 @@ pub(crate) struct Outcome {
     /// The files that match a glob but were skipped as copies of a followed file, with their size
     /// and modification time. If one changes, another scan is needed.
     pub(crate) copies: Vec<(Arc<Path>, Stamp)>,
+    /// The unreadable files that seem to have been written and rotated between two scans.
+    pub(crate) unread_rotations: BTreeSet<FileId>,
     pub(crate) notices: Vec<(Arc<Path>, Notice)>,
 }
 
@@ -517,6 +519,9 @@ impl<'a> Pass<'a> {
                 Some(target) => self.admit_match(index, target),
                 None => self.admit_rotation(index),
             };
+            if admitted == Err(Unavailable::Failed) && self.may_be_new_rotation(file) {
+                self.outcome.unread_rotations.insert(file.id);
+            }
             if admitted == Err(Unavailable::Pending) {
                 self.outcome.is_pending = true;
                 // The usual case, an archive of the previous generation, need not delay the next.
@@ -529,6 +534,20 @@ impl<'a> Pass<'a> {
                 }
             }
         }
+    }
+
+    /// Judges an unreadable file by its name and time. An archive usually repeats known content.
+    fn may_be_new_rotation(&self, file: &ListedFile) -> bool {
+        if file.target.is_some() || names::is_compressed(&names::of(&file.path)) {
+            return false;
+        }
+
+        let modified = file.stamp.modified;
+        file.origins.iter().any(|(origin, style)| {
+            *style != Style::Ambiguous
+                && self.table.scanned_at(&origin.path).is_some_and(|time| time <= modified)
+                && self.was_rotated(&origin.path, *style, modified.saturating_sub(SECOND), &[])
+        })
     }
 
     fn admit_match(&mut self, index: usize, target: &Target) -> QueryResult<()> {

@@ -372,7 +372,7 @@ impl Tailer {
         self.pods.save_opt_outs(&mut self.table, &self.control.pods);
         self.cover(&listing, !outcome.is_pending, now);
         self.report(&listing, |id| failures.get(&id));
-        self.track_never_read(&listing, &failures);
+        self.track_never_read(&listing, &failures, &outcome.unread_rotations);
         self.scans.pause =
             SCAN_PAUSE_PER_ENTRY * (listing.files.len() + listing.directories.len()) as u32;
         // A file may have appeared in a directory before its watch began.
@@ -394,6 +394,8 @@ impl Tailer {
                 .any(|file| !file.origins.is_empty() && listing.is_torn_at(&file.path));
         // Only the next scan is sure to see what was being renamed during this one.
         let accounted = if is_conclusive { self.scans.settled_at.replace(now.wall) } else { None };
+        // An unreadable rotation must still count as new once it can be read, also in a later run.
+        let accounted = accounted.filter(|_| outcome.unread_rotations.is_empty());
         for rule in &self.rules {
             if let Some(time) =
                 accounted.or((!self.table.knows_glob(&rule.pattern)).then_some(now.wall))
@@ -480,8 +482,7 @@ impl Tailer {
         listing.warnings.iter().for_each(|(path, text)| self.control.warn(path, text));
         let (mut working, mut failing) = (BTreeSet::new(), Vec::new());
         self.scans.unreadable.clone_from(&listing.unreadable);
-        let behind =
-            self.table.iter().filter(|known| known.is_followed() && known.unread_bytes() > 0);
+        let behind = self.table.iter().filter(|known| may_be_behind(known, listing));
         let behind: HashSet<FileId> = behind.map(|known| known.saved.id).collect();
         for file in &listing.files {
             let rule = file.target.as_ref().map(|target| Arc::as_ptr(&target.rule));
@@ -505,13 +506,19 @@ impl Tailer {
         self.scans.problem = listing.problem.clone().or(problem);
     }
 
-    /// Tracks the files that match a glob but were never readable, and so have no checkpoint. Such
-    /// a file is still reported as unreadable after it is rotated, and counts as lost if it
-    /// disappears.
-    fn track_never_read(&mut self, listing: &Listing, failures: &BTreeMap<FileId, String>) {
+    /// Tracks the matching files and `rotations` that were never readable, and so have no
+    /// checkpoint. Such a file is still reported as unreadable after it is rotated, and counts as
+    /// lost if it disappears.
+    fn track_never_read(
+        &mut self,
+        listing: &Listing,
+        failures: &BTreeMap<FileId, String>,
+        rotations: &BTreeSet<FileId>,
+    ) {
         let Scans { never_read, unreadable, .. } = &mut self.scans;
         for file in &listing.files {
             if file.target.is_some() && file.stamp.size > 0 && failures.contains_key(&file.id)
+                || rotations.contains(&file.id)
                 || never_read.contains_key(&file.id)
             {
                 never_read.insert(file.id, (file.path.clone(), file.stamp.size));
@@ -645,6 +652,13 @@ impl Drop for Tailer {
     fn drop(&mut self) {
         self.save(true);
     }
+}
+
+/// Returns whether `known` may have unread bytes. The saved end of an unreadable file is outdated.
+fn may_be_behind(known: &Generation, listing: &Listing) -> bool {
+    let listed = listing.by_id.get(&known.saved.id).map(|index| listing.files[*index].stamp);
+    let has_changed = listed.is_some_and(|stamp| stamp.size > 0 && stamp != known.saved.stamp);
+    known.is_followed() && (known.unread_bytes() > 0 || has_changed)
 }
 
 /// Returns the checkpoint numbers of those `generations` that are followed and are in a directory
