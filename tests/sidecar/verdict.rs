@@ -1,5 +1,6 @@
 //! What `verify` says of the times in which a sidecar was away.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 
@@ -83,29 +84,31 @@ fn a_rotated_file_that_was_never_seen_is_unknown_until_it_is_readable() {
     });
 }
 
+/// Counts the runs with a stored watermark. `verify` would wait for their next one.
+fn runs_with_watermarks(host: &Host) -> usize {
+    let mut runs = BTreeSet::new();
+    for file in fs::read_dir(host.env.receiver_dir(0).join("watermarks")).into_iter().flatten() {
+        let text = fs::read_to_string(file.unwrap().path()).unwrap();
+        runs.extend(text.lines().filter_map(|line| line.split(' ').nth(1)).map(str::to_owned));
+    }
+    runs.len()
+}
+
 #[test]
-fn a_sidecar_without_records_is_listed_and_ends() {
+fn a_sidecar_without_records_sends_watermarks_and_its_end() {
     let mut host = Host::new();
-    let dirs = [host.env.receiver_dir(0)];
-    let report = || {
-        let (_, output) = test_env::run("verify", &dirs, &["--since=10m"]);
-        String::from_utf8(output).unwrap()
-    };
-    let runs = || report().lines().filter(|line| line.starts_with("sidecar ")).count();
-    fs::write(host.log("a.log"), "first\n").unwrap();
-    host.start(&["--start=beginning", "--tail", &host.pattern()]);
-    host.record("first");
-    host.stop();
-
+    fs::write(host.log("a.log"), "").unwrap();
     host.start(&["--tail", &host.pattern()]);
-    wait::until("the idle run is listed", || runs() == 2);
+    wait::until("the idle run sends a watermark", || runs_with_watermarks(&host) == 1);
     host.signal("-KILL");
+
     host.start(&["--tail", &host.pattern()]);
-    wait::until("its successor is listed", || runs() == 3);
+    wait::until("its successor sends one", || runs_with_watermarks(&host) == 2);
     host.stop();
 
-    let report = report();
-    assert_eq!(report.matches("  ended ").count(), 3, "{report}");
-    let (passes, line) = verdict(&host);
-    assert!(passes, "{line}");
+    let dirs = [host.env.receiver_dir(0)];
+    let (code, output) = test_env::run("verify", &dirs, &["--strict", "--since=10m"]);
+    let report = String::from_utf8(output).unwrap();
+    assert_eq!(report.matches("  ended ").count(), 2, "{report}");
+    assert_eq!(code, Some(0), "{report}");
 }
