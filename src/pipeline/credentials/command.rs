@@ -164,6 +164,9 @@ impl Capture {
 
 #[cfg(test)]
 mod tests {
+    use std::fs::Permissions;
+    use std::os::unix::fs::PermissionsExt;
+
     use super::*;
 
     #[test]
@@ -179,7 +182,8 @@ mod tests {
     fn builtins_plain_scripts_and_verbose_commands_work() {
         let dir = tempfile::tempdir().unwrap();
         let script = format!("{}/script", dir.path().display());
-        output(&format!("echo printf x >{script}; chmod +x {script}; echo done")).unwrap();
+        output(&format!("echo printf x >{script}; echo done")).unwrap();
+        std::fs::set_permissions(&script, Permissions::from_mode(0o700)).unwrap();
 
         let verbose = "head -c 300000 /dev/zero >&2; printf x";
         for command in [&script, &format!(". {script}"), "exec printf x", "cat; printf x", verbose]
