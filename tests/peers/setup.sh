@@ -21,7 +21,7 @@ declare -A system_packages=(
     [haproxy]=haproxy
     [image]='skopeo umoci ca-certificates'
     [java]='openjdk-17-jdk-headless maven'
-    [network]='iproute2 nftables procps curl'
+    [network]='iproute2 nftables procps curl openssl'
     [rsyslog]=rsyslog
 )
 
