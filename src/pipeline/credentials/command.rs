@@ -186,7 +186,7 @@ mod tests {
         std::fs::set_permissions(&script, Permissions::from_mode(0o700)).unwrap();
 
         let verbose = "head -c 300000 /dev/zero >&2; printf x";
-        for command in [&script, &format!(". {script}"), "exec printf x", "cat; printf x", verbose]
+        for command in [&script, &format!(". {script}"), "eval printf x", "cat; printf x", verbose]
         {
             assert_eq!(&output(command).unwrap()[..], b"x", "{command}");
         }
