@@ -140,11 +140,9 @@ pub(super) fn are_attributes<'a>(pairs: impl Iterator<Item = (&'a str, &'a str)>
 }
 
 /// The names and values of a text that [`ATTRIBUTES`] accepts.
-#[inline(never)]
 pub(super) fn attributes(text: &str) -> impl Iterator<Item = (&str, &str)> + Clone {
     let pairs = text.split(',').filter_map(|pair| pair.split_once(':'));
-    // Collecting compiles the parser once, instead of into each caller's loop.
-    Vec::from_iter(pairs.map(|(name, value)| (name.trim(), value.trim()))).into_iter()
+    pairs.map(|(name, value)| (name.trim(), value.trim()))
 }
 
 pub(super) const PATTERN: Kind =

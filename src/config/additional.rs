@@ -61,7 +61,6 @@ pub(super) fn is_client_wide(spec: &OptionSpec) -> bool {
     }
 }
 
-#[inline(never)]
 pub(super) fn invalid(option: &'static str, value: &str, allowed: &str) -> ConfigError {
     ConfigError::InvalidValue { option, value: excerpt(value), allowed: allowed.to_owned() }
 }

@@ -89,7 +89,6 @@ pub enum ConfigError {
 
 impl ConfigError {
     /// Adds the source in which the error was found.
-    #[inline(never)]
     pub(super) fn at(self, place: impl Into<String>) -> Self {
         Self::At { place: place.into(), source: Box::new(self) }
     }

@@ -42,7 +42,6 @@ const RESERVED: &[&str] = &[
 ];
 
 /// Whether a header or query parameter of this name holds a credential.
-#[inline(never)]
 pub(crate) fn is_credential(name: &str) -> bool {
     let words = ["auth", "cookie", "honeycomb-team", "key", "passw", "secret", "token"];
     name == "sig" || contains_any(name, &words)
@@ -129,7 +128,6 @@ impl HeaderTemplate {
         Some(Self { source: Some(source), ..Self::literal(name, literal)? })
     }
 
-    #[inline(never)]
     pub(super) fn is_named(&self, name: &str) -> bool {
         self.name.eq_ignore_ascii_case(name)
     }

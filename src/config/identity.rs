@@ -83,7 +83,6 @@ pub(super) fn service_of_one(settings: &Settings, given: &Given, is_named: bool)
     Service { name: member.name.clone(), is_named, opener, members: vec![member] }
 }
 
-#[inline(never)]
 fn place((host, port): &(String, u16)) -> String {
     authority(host, *port)
 }

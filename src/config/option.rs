@@ -5,7 +5,7 @@
 use crate::config::error::ConfigError;
 use crate::config::headers::is_credential;
 use crate::config::quoting;
-use crate::config::value::{Accepts, Confidential, Kind, Value, advice};
+use crate::config::value::{Accepts, Confidential, Value, advice};
 use crate::primitives::vec_map::VecMap;
 
 /// Whether an option was set explicitly. It does not take part in comparisons, because settings
@@ -81,16 +81,9 @@ impl OptionSpec {
     }
 }
 
-/// Parses a value, with one copy of the parser for all options of its type.
-#[inline(never)]
-pub(super) fn parse<T: Value>(text: &str, kind: &Kind) -> Option<T> {
-    T::parse(text, kind)
-}
-
 /// Parses the default of a table entry.
-#[inline(never)]
 pub(super) fn default_of<T: Value>(text: &str, accepts: &Accepts) -> T {
-    parse(text, &accepts.kind).expect("every default of the table passes its own check (tested)")
+    T::parse(text, &accepts.kind).expect("every default of the table passes its own check (tested)")
 }
 
 /// Generates a struct for each group with a field for each option, their defaults, the table of
@@ -164,7 +157,7 @@ macro_rules! options {
         static ACCESSORS: &[Accessors] = &[$($(
             Accessors {
                 store: |groups, text| {
-                    groups.$group.$field = $crate::config::option::parse(text, &$accepts.kind)?;
+                    groups.$group.$field = Value::parse(text, &$accepts.kind)?;
                     Some(())
                 },
                 mark_set: |_groups| {

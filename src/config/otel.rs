@@ -245,7 +245,6 @@ impl Otel {
     }
 }
 
-#[inline(never)]
 fn ignore(config: &mut Config, what: &str, cause: &str) {
     config.groups.client.ignored_variables.push(format!("ignoring {what}: {cause}"));
 }

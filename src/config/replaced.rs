@@ -107,7 +107,6 @@ struct Rules<'a> {
 
 impl Rules<'_> {
     /// Returns the assignment of `option` that takes precedence among the eligible ones.
-    #[inline(never)]
     fn winner(
         &self,
         option: &str,
@@ -215,7 +214,6 @@ impl Rules<'_> {
         is_for_server && !self.trusts_target(origin)
     }
 
-    #[inline(never)]
     fn credential(&self, option: &str) -> Option<&Assignment> {
         self.winner(option, |it| !self.stays_with_its_url(it))
     }
@@ -227,7 +225,6 @@ impl Rules<'_> {
         given.any(|it| it.origin.is_none() && !it.value.is_empty())
     }
 
-    #[inline(never)]
     fn has_any(&self, secrets: &[&str]) -> bool {
         secrets.iter().filter_map(|it| self.credential(it)).any(|it| !it.value.is_empty())
     }

@@ -246,7 +246,6 @@ impl Value for PathBuf {
 }
 
 /// Returns whether `text` equals `word`, ignoring case and surrounding spaces.
-#[inline(never)]
 pub(super) fn is_word(text: &str, word: &str) -> bool {
     text.trim().eq_ignore_ascii_case(word)
 }

@@ -274,7 +274,6 @@ impl<K: Ord, V> ChunkMap<K, V> {
     }
 
     /// Returns the position of `key`, or else where it belongs.
-    #[inline(never)]
     fn search<Q: Ord + ?Sized>(&self, key: &Q) -> Result<Position, Position>
     where
         K: Borrow<Q>,

@@ -337,17 +337,13 @@ fn is_path(selector: &str) -> bool {
 fn resembles_level(word: &str) -> bool {
     let word = word.to_ascii_lowercase();
     let is_misspelled = |level: &str| {
-        let difference = |letter| occurrences(&word, letter).abs_diff(occurrences(level, letter));
+        let difference =
+            |letter: char| word.matches(letter).count().abs_diff(level.matches(letter).count());
         word.len() <= level.len() + 1 && ('a'..='z').map(difference).sum::<usize>() <= 1
     };
     word.bytes().all(|byte| byte.is_ascii_digit())
         || FOREIGN_LEVELS.contains(&word.as_str())
         || LEVEL_WORDS.into_iter().any(is_misspelled)
-}
-
-#[inline(never)]
-fn occurrences(word: &str, letter: char) -> usize {
-    word.matches(letter).count()
 }
 
 pub(super) fn classify(selector: &[u8], origin: Origin<'_>) -> Option<Match> {

@@ -327,7 +327,6 @@ pub(super) fn hazards(stats: &Snapshot) -> [Hazard; 4] {
     ]
 }
 
-#[inline(never)]
 pub(crate) fn records(count: u64) -> String {
     format!("{count} record{}", if count == 1 { "" } else { "s" })
 }

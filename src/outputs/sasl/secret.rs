@@ -2,33 +2,25 @@
 
 use std::fmt;
 
-use zeroize::{Zeroize, Zeroizing};
+use zeroize::Zeroizing;
 
 /// A password or token. It does not implement `Display`, its `Debug` output hides the contents, and
 /// its memory is zeroed on drop.
 #[derive(Clone, PartialEq, Eq)]
-pub struct Secret(Vec<u8>);
+pub struct Secret(Zeroizing<Vec<u8>>);
 
 impl Secret {
-    pub fn new(mut bytes: Zeroizing<Vec<u8>>) -> Self {
-        Self(std::mem::take(&mut bytes))
+    pub fn new(bytes: Zeroizing<Vec<u8>>) -> Self {
+        Self(bytes)
     }
 
     pub(crate) fn copy_of(bytes: &[u8]) -> Self {
-        Self(bytes.to_vec())
+        Self(Zeroizing::new(bytes.to_vec()))
     }
 
     /// Returns the bytes, which must never be logged or stored.
     pub fn expose(&self) -> &[u8] {
         &self.0
-    }
-}
-
-impl Drop for Secret {
-    // `Zeroizing` would inline its loops into the destructor of everything that holds a secret.
-    #[inline(never)]
-    fn drop(&mut self) {
-        self.0.zeroize();
     }
 }
 

@@ -73,7 +73,6 @@ pub(crate) fn parse_host(text: &str, port_default: u16) -> Result<(String, u16),
 }
 
 /// Formats `host:port`, with an IPv6 address in brackets.
-#[inline(never)]
 pub(crate) fn authority(host: &str, port: u16) -> String {
     if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
 }

@@ -106,7 +106,6 @@ impl Journal {
     }
 
     /// Raises a total to the count that the instance's spool has.
-    #[inline(never)]
     pub(crate) fn set_total(&mut self, lost: &LostTotal) {
         self.update((lost.instance, Subject::Lost(lost.cause)), |entry| {
             entry.spool_total = entry.spool_total.max(lost.total);
@@ -217,7 +216,6 @@ impl Journal {
     }
 
     /// Changes an entry, and then enforces the journal's limits.
-    #[inline(never)]
     fn update(&mut self, key: Key, change: impl FnOnce(&mut Entry)) {
         if self.entries.len() >= ENTRIES_MAX && !self.entries.contains_key(&key) {
             self.free_entries();
@@ -228,7 +226,6 @@ impl Journal {
         }
     }
 
-    #[inline(never)]
     fn change(&mut self, key: Key, change: impl FnOnce(&mut Entry)) {
         let entry = self.entries.get_or_insert_default(key);
         self.range_count -= entry.loss_count.ranges.range_count();
@@ -240,7 +237,6 @@ impl Journal {
     }
 
     /// Merges the oldest ranges of the entry that has the most. Its total and end cover them.
-    #[inline(never)]
     fn merge_ranges(&mut self) {
         let largest = self.entries.iter().max_by_key(|(_, it)| it.loss_count.ranges.range_count());
         let Some((&key, _)) = largest else { return };

@@ -211,7 +211,6 @@ impl Topics {
         self.known.get(name).is_some_and(condition)
     }
 
-    #[inline(never)]
     fn standing(&self, name: &str) -> Standing {
         match self.known.get(name) {
             Some(topic) if topic.withholds_reports(self.now) || topic.is_stuck(self.now) => {

@@ -31,7 +31,6 @@ impl Location {
     }
 
     /// Returns the directory under `root` that contains the application's slots.
-    #[inline(never)]
     pub(super) fn folder(&self, root: &Path) -> PathBuf {
         let application_dir = root.join(&self.name);
         if self.is_current_layout { application_dir.join(SLOTS_DIR) } else { application_dir }

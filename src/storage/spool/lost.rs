@@ -15,7 +15,6 @@ pub(crate) struct LostRanges(Vec<Loss>);
 
 impl LostRanges {
     /// Adds a range, and merges it with adjacent ones that have the same cause.
-    #[inline(never)]
     pub(crate) fn add(&mut self, mut loss: Loss) {
         if loss.records.is_empty() {
             return;

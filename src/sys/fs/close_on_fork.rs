@@ -88,7 +88,6 @@ impl Registration {
 }
 
 impl Drop for Registration {
-    #[inline(never)]
     fn drop(&mut self) {
         if !self.is_inherited() {
             DESCRIPTORS[self.index].clear_if(self.value);

@@ -88,7 +88,6 @@ impl Guarded {
 }
 
 impl Drop for Guarded {
-    #[inline(never)]
     fn drop(&mut self) {
         let Some(index) = self.0 else { return };
         // Relaxed: no thread uses the mapping any more, so none can fault in it.

@@ -87,7 +87,6 @@ pub(crate) struct FileSizeGuard {
 
 /// Blocks SIGXFSZ in the calling thread, so that a write beyond `RLIMIT_FSIZE` fails instead of
 /// killing the application. The kernel sends this signal only to the writing thread (setrlimit(2)).
-#[inline(never)]
 pub(crate) fn block_file_size_signal() -> FileSizeGuard {
     let mut set = MaybeUninit::<libc::sigset_t>::uninit();
     let mut previous = MaybeUninit::<libc::sigset_t>::uninit();

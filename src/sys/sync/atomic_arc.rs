@@ -114,7 +114,6 @@ impl<T> Default for AtomicArc<T> {
 }
 
 impl<T> Drop for AtomicArc<T> {
-    #[inline(never)]
     fn drop(&mut self) {
         let value = *self.value.get_mut();
         if !value.is_null() {

@@ -54,7 +54,6 @@ impl Rotated {
     }
 
     /// Returns the path of each form that is ours, the plain one first.
-    #[inline(never)]
     fn forms(&self) -> impl Iterator<Item = PathBuf> + use<> {
         let compressed = self.owns_compressed.then(|| self.compressed());
         std::iter::once(self.plain.clone()).chain(compressed)

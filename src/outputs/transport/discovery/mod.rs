@@ -124,7 +124,6 @@ impl Discovery {
 }
 
 impl Drop for Discovery {
-    #[inline(never)]
     fn drop(&mut self) {
         self.shared.state.lock().is_stopped = true;
         self.shared.stopped.notify_all();

@@ -113,7 +113,6 @@ impl Entry {
     }
 
     /// The lock is checked first, which rules out most slots.
-    #[inline(never)]
     pub(crate) fn is_orphan(&self) -> bool {
         !self.is_locked() && self.is_slot() && self.may_be_adopted()
     }

@@ -250,7 +250,6 @@ fn root_of(slot_dir: &Path) -> &Path {
     application_dir(slot_dir).parent().unwrap_or(slot_dir)
 }
 
-#[inline(never)]
 fn describe(slot: &Entry) -> FoundSlot {
     let found = describe_as_scanned(slot);
     if !found.has_lost_rings() {

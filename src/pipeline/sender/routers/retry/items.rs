@@ -84,14 +84,12 @@ pub(super) fn decide(
     Verdict::Divide(parts)
 }
 
-#[inline(never)]
 fn has_stored(batch: &PendingBatch, errors: &[ItemError]) -> bool {
     errors.len() < batch.selection.record_count() as usize
 }
 
 /// Returns the fault of `error`, given what was tried before. It is `Mapping` if the record should
 /// be flattened, or dropped because that has not helped.
-#[inline(never)]
 fn fault_of(
     error: &ItemError,
     batch: &PendingBatch,
