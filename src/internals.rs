@@ -223,9 +223,6 @@ pub mod sys {
     pub mod sanitizers {
         pub use crate::sys::memory::sanitizers::{call_host, exempt, exempt_block};
     }
-    pub mod set_once {
-        pub use crate::sys::sync::set_once::SetOnce;
-    }
     pub mod signal_stack {
         pub use crate::sys::signal::signal_stack::{with_room, with_room_to_wait};
     }

@@ -23,10 +23,11 @@ use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::sync::atomic::{AtomicU8, Ordering};
 
+use once_cell::race::OnceBox;
+
 use crate::record::site::label;
 use crate::sys::memory::shared_page;
 use crate::sys::memory::shared_page::{Page, Writer};
-use crate::sys::sync::set_once::SetOnce;
 
 /// The number of entries in the level table of the C library.
 pub const TABLE_ENTRIES: usize = 1024;
@@ -50,12 +51,12 @@ type Bytes = [AtomicU8; FILTER_BYTES];
 
 /// The level filters of clients that need no place in the page, or have found none. They are
 /// reused, so there are only as many as such clients have existed at one time.
-static PRIVATE: SetOnce<Private> = SetOnce::new();
+static PRIVATE: OnceBox<Private> = OnceBox::new();
 
 #[derive(Default)]
 struct Private {
     bytes: Bytes,
-    next: SetOnce<Private>,
+    next: OnceBox<Private>,
 }
 
 /// Identifies a control file in a way that is the same in every mount namespace. It is never 0.

@@ -2,10 +2,11 @@
 
 use std::sync::Arc;
 
+use once_cell::race::OnceBox;
+
 use crate::outputs::request::CustomHeader;
 use crate::outputs::sasl::Secret;
 use crate::outputs::transport::tls::Material;
-use crate::sys::sync::set_once::SetOnce;
 
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Secrets {
@@ -26,7 +27,7 @@ pub(crate) struct HttpSecrets {
 ///
 /// They are no option, and so take no part in comparisons.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct InitialSecrets(Arc<SetOnce<Secrets>>);
+pub(crate) struct InitialSecrets(Arc<OnceBox<Secrets>>);
 
 impl InitialSecrets {
     pub(crate) fn get(&self) -> Option<&Secrets> {

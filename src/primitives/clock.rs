@@ -8,9 +8,10 @@
 use std::fmt;
 use std::time::{Duration, Instant, SystemTime};
 
+use once_cell::race::OnceBox;
+
 use crate::primitives::ids::Moment;
 use crate::sys::backport;
-use crate::sys::sync::set_once::SetOnce;
 use crate::sys::time::{tsc, uptime};
 
 /// A new measurement of the tick rate is rejected if it differs from the previous one by more than
@@ -176,9 +177,9 @@ pub(crate) fn unix_ms(time: SystemTime) -> i64 {
 /// That first call allocates, so it must not be left to a signal handler.
 #[allow(clippy::disallowed_methods, reason = "this module is the reader of clocks")]
 pub(crate) fn monotonic_nanos() -> u64 {
-    static START: SetOnce<Instant> = SetOnce::new();
-    let start = START.get().or_else(|| START.set(Box::new(Instant::now())).ok());
-    start.map_or(0, |start| u64::try_from(start.elapsed().as_nanos()).unwrap_or(u64::MAX))
+    static START: OnceBox<Instant> = OnceBox::new();
+    let start = START.get_or_init(|| Box::new(Instant::now()));
+    u64::try_from(start.elapsed().as_nanos()).unwrap_or(u64::MAX)
 }
 
 /// Calls `ticks` and `read` as close together as possible, and returns both results.

@@ -1,11 +1,11 @@
 //! A set of record numbers, stored as disjoint ranges.
 
-use crate::primitives::chunk_map::ChunkMap;
+use std::collections::BTreeMap;
 use std::ops::Range;
 
 /// Maps the start of each range to its end. No two ranges touch.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct RangeSet(ChunkMap<u64, u64>);
+pub(crate) struct RangeSet(BTreeMap<u64, u64>);
 
 impl RangeSet {
     pub(crate) fn insert(&mut self, mut range: Range<u64>) {
@@ -24,7 +24,7 @@ impl RangeSet {
     /// Returns how many numbers were removed.
     pub(crate) fn remove(&mut self, range: &Range<u64>) -> u64 {
         let mut removed = 0;
-        while let Some((&start, stored_end)) = self.0.last_before_mut(&range.end)
+        while let Some((&start, stored_end)) = self.0.range_mut(..range.end).next_back()
             && *stored_end > range.start
         {
             let end = *stored_end;

@@ -17,8 +17,8 @@ use logdrive_core::internals::client::{AdapterApi, level_rules};
 use logdrive_core::internals::record::directives::{Origin, Threshold};
 use logdrive_core::internals::sys::atomic_arc::AtomicArc;
 use logdrive_core::internals::sys::sanitizers;
-use logdrive_core::internals::sys::set_once::SetOnce;
 use logdrive_core::{Code, Logger};
+use once_cell::race::OnceBox;
 
 use crate::arguments;
 use crate::handles::{self, ClientHandle};
@@ -35,7 +35,7 @@ const FREE: usize = usize::MAX;
 const CLAIMED: usize = usize::MAX - 1;
 
 /// The places of the frameworks. There are as many as the most that were added at one time.
-static PLACES: SetOnce<Place> = SetOnce::new();
+static PLACES: OnceBox<Place> = OnceBox::new();
 /// The lock that a thread holds while it runs a callback or forks.
 static IS_LOCKED: AtomicBool = AtomicBool::new(false);
 static IS_LOCKED_FOR_FORK: AtomicBool = AtomicBool::new(false);
@@ -69,7 +69,7 @@ struct Place {
     /// The address of the framework's user data, [`FREE`] or [`CLAIMED`].
     key: AtomicUsize,
     host: AtomicArc<Host>,
-    next: SetOnce<Place>,
+    next: OnceBox<Place>,
 }
 
 struct Host {
@@ -103,7 +103,7 @@ impl Place {
                 let _set_by_another_thread = link.set(Box::new(Self {
                     key: AtomicUsize::new(FREE),
                     host: AtomicArc::empty(),
-                    next: SetOnce::new(),
+                    next: OnceBox::new(),
                 }));
                 continue;
             };

@@ -2,7 +2,7 @@
 //! attributes.
 
 use logdrive_core::internals::client::RecordOptions;
-use logdrive_core::internals::sys::set_once::SetOnce;
+use once_cell::race::OnceBox;
 use pyo3::prelude::*;
 use pyo3::types::{PyDict, PyFrozenSet};
 
@@ -11,7 +11,7 @@ use crate::statics::{self, intern};
 use crate::text::Text;
 use crate::{origin, values};
 
-static STANDARD: SetOnce<(usize, Py<PyFrozenSet>)> = SetOnce::new();
+static STANDARD: OnceBox<(usize, Py<PyFrozenSet>)> = OnceBox::new();
 
 pub(crate) fn fields_of<'py>(record: &Bound<'py, PyAny>) -> PyResult<Bound<'py, PyDict>> {
     Ok(record.getattr(intern!(record.py(), "__dict__"))?.cast_into()?)

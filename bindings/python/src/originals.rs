@@ -3,7 +3,7 @@
 //! An application can replace any of them at any time, typically to hide records or parts of them.
 //! The stable ABI has no notification for that, so every record repeats the lookups.
 
-use logdrive_core::internals::sys::set_once::SetOnce;
+use once_cell::race::OnceBox;
 use pyo3::prelude::*;
 use pyo3::types::{PyDict, PyList, PyString, PyType};
 
@@ -12,7 +12,7 @@ use crate::statics::intern;
 
 /// The class `Accelerator`, whose objects behave as the methods that they replace. The module sets
 /// it when it is imported.
-pub(crate) static ACCELERATOR_CLASS: SetOnce<Py<PyType>> = SetOnce::new();
+pub(crate) static ACCELERATOR_CLASS: OnceBox<Py<PyType>> = OnceBox::new();
 
 /// An object with its `__dict__`.
 #[derive(Clone)]

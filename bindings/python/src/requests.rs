@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use logdrive_core::internals::record::Tag;
 use logdrive_core::internals::record::value::{Fields, FieldsBuf, Value};
-use logdrive_core::internals::sys::set_once::SetOnce;
+use once_cell::race::OnceBox;
 use pyo3::prelude::*;
 use pyo3::types::{PyDict, PyList, PyString};
 
@@ -17,7 +17,7 @@ use crate::{stand_ins, trace};
 pub(crate) const ID_NAME: &str = "request_id";
 
 static HAVE_IDS: AtomicBool = AtomicBool::new(false);
-static HELPERS: SetOnce<Helpers> = SetOnce::new();
+static HELPERS: OnceBox<Helpers> = OnceBox::new();
 
 /// Some variables of `logdrive._requests`.
 #[derive(FromPyObject)]

@@ -5,7 +5,7 @@ use logdrive_core::internals::record::site::{
     C_DOUBLES, Descriptor, Dialect, Kind, Location, Raw, SiteId,
 };
 use logdrive_core::internals::record::value::Value;
-use logdrive_core::internals::sys::set_once::SetOnce;
+use once_cell::race::OnceBox;
 use pyo3::prelude::*;
 use pyo3::types::{PyDict, PyString};
 
@@ -19,7 +19,7 @@ const PROBES: usize = 8;
 /// A hash table that maps each combination of keyword names and value types (a shape) to its
 /// registered descriptor. Entries are never replaced, so lookups need no lock, even after a fork or
 /// without the GIL.
-static SHAPES: [SetOnce<Shape>; SLOTS] = [const { SetOnce::new() }; SLOTS];
+static SHAPES: [OnceBox<Shape>; SLOTS] = [const { OnceBox::new() }; SLOTS];
 
 type Keyword<'py> = (Bound<'py, PyString>, Bound<'py, PyAny>);
 /// The value types of one log call: first the message's, then one per keyword argument. Unused
@@ -104,7 +104,7 @@ fn find(hash: usize, keywords: &[Option<Keyword<'_>>], kinds: &Kinds) -> Option<
 
 #[cold]
 fn register(
-    slot: &SetOnce<Shape>,
+    slot: &OnceBox<Shape>,
     hash: usize,
     keywords: &[Option<Keyword<'_>>],
     kinds: &Kinds,

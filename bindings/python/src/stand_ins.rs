@@ -4,7 +4,7 @@
 //! `<QuerySet>`, stands in for any other.
 
 use logdrive_core::internals::record::redact::Names;
-use logdrive_core::internals::sys::set_once::SetOnce;
+use once_cell::race::OnceBox;
 use pyo3::exceptions::PyBaseException;
 use pyo3::prelude::*;
 use pyo3::types::{PyBool, PyBytes, PyDict, PyFloat, PyInt, PyString, PyTuple, PyType};
@@ -17,7 +17,7 @@ use crate::{extras, trace};
 const REDACTED: &[u8] = b"[REDACTED]";
 
 /// The getters of `type.__name__` and `type.__module__`, which a metaclass cannot intercept.
-static GETTERS: SetOnce<[Py<PyAny>; 2]> = SetOnce::new();
+static GETTERS: OnceBox<[Py<PyAny>; 2]> = OnceBox::new();
 
 /// Returns `template % arguments`. A placeholder without an argument stays as it is, and an
 /// argument without a placeholder is appended. Named arguments obey `redacted`.

@@ -4,7 +4,7 @@
 //! that finalization stops there, or a thread that a fork leaves behind, would block all later
 //! users.
 
-use logdrive_core::internals::sys::set_once::SetOnce;
+use once_cell::race::OnceBox;
 use pyo3::prelude::*;
 use pyo3::types::{PyDict, PyString};
 
@@ -21,13 +21,13 @@ const HELPERS: [&str; 9] = [
     "logdrive._warnings",
 ];
 
-static KEPT_HELPERS: SetOnce<Py<PyDict>> = SetOnce::new();
+static KEPT_HELPERS: OnceBox<Py<PyDict>> = OnceBox::new();
 
 /// Returns the interned Python string for a literal, as `pyo3::intern!` does.
 macro_rules! intern {
     ($py:expr, $text:expr) => {{
-        use logdrive_core::internals::sys::set_once::SetOnce;
-        static STRING: SetOnce<pyo3::Py<pyo3::types::PyString>> = SetOnce::new();
+        use once_cell::race::OnceBox;
+        static STRING: OnceBox<pyo3::Py<pyo3::types::PyString>> = OnceBox::new();
         $crate::statics::interned(&STRING, $py, $text)
     }};
 }
@@ -36,7 +36,7 @@ pub(crate) use intern;
 /// The body of [`intern`].
 #[inline]
 pub(crate) fn interned<'py>(
-    cell: &'static SetOnce<Py<PyString>>,
+    cell: &'static OnceBox<Py<PyString>>,
     py: Python<'py>,
     text: &str,
 ) -> &'py Bound<'py, PyString> {
@@ -46,18 +46,10 @@ pub(crate) fn interned<'py>(
 /// Returns the value in `cell`, which `create` provides at first. Several threads may call it.
 #[inline]
 pub(crate) fn get_or_create<T>(
-    cell: &SetOnce<T>,
+    cell: &OnceBox<T>,
     create: impl FnOnce() -> PyResult<T>,
 ) -> PyResult<&T> {
-    match cell.get() {
-        Some(value) => Ok(value),
-        None => Ok(store(cell, create()?)),
-    }
-}
-
-#[cold]
-fn store<T>(cell: &SetOnce<T>, value: T) -> &T {
-    cell.set(Box::new(value)).unwrap_or_else(|_| cell.get().expect("another thread has set it"))
+    cell.get_or_try_init(|| create().map(Box::new))
 }
 
 /// Imports a module. After [`keep_helpers`], that also works during finalization.

@@ -1,13 +1,13 @@
 //! Finds the OpenTelemetry span of a record, as the string `TRACE-SPAN`. Without OpenTelemetry,
 //! this costs a dictionary lookup and runs no Python code.
 
-use logdrive_core::internals::sys::set_once::SetOnce;
+use once_cell::race::OnceBox;
 use pyo3::prelude::*;
 use pyo3::types::{PyDict, PyString};
 
 use crate::statics::{self, intern};
 
-static MODULES: SetOnce<Py<PyDict>> = SetOnce::new();
+static MODULES: OnceBox<Py<PyDict>> = OnceBox::new();
 
 /// Returns the IDs of the active OpenTelemetry span as the string `TRACE-SPAN`, if there is one.
 #[inline]

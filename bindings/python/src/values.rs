@@ -2,7 +2,7 @@
 //! detects cycles.
 
 use logdrive_core::internals::record::value::{FieldsBuf, Kind, Value};
-use logdrive_core::internals::sys::set_once::SetOnce;
+use once_cell::race::OnceBox;
 use pyo3::prelude::*;
 use pyo3::types::{PyBool, PyBytes, PyDict, PyFloat, PyInt, PyList, PyString, PyTuple};
 
@@ -15,7 +15,7 @@ const RECORD_BYTES_MAX: usize = 1 << 20;
 /// iterated in place, because only a small part of it fits in a record.
 const COPIED_ENTRIES_MAX: usize = 4096;
 
-static TO_BUILTIN: SetOnce<Py<PyAny>> = SetOnce::new();
+static TO_BUILTIN: OnceBox<Py<PyAny>> = OnceBox::new();
 
 /// Appends an attribute for an output that sends every value as a string, such as `format=text` or
 /// `format=json`. The value will appear as [`crate::text::Text::of`] would render it.

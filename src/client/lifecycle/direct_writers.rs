@@ -2,14 +2,15 @@
 
 use std::sync::Arc;
 
+use once_cell::race::OnceBox;
+
 use crate::pipeline::DirectWriter;
 use crate::sys::process::fork;
-use crate::sys::sync::set_once::SetOnce;
 
 /// A list with at most one writer for each fork generation. It takes no lock, because a forked
 /// child could inherit one in its locked state.
 #[derive(Default)]
-pub(super) struct DirectWriters(SetOnce<Entry>);
+pub(super) struct DirectWriters(OnceBox<Entry>);
 
 struct Entry {
     generation: u64,

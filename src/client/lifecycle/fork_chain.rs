@@ -17,6 +17,8 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering, fence};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use once_cell::race::OnceBox;
+
 use crate::client::lifecycle::direct_writers::DirectWriters;
 use crate::client::lifecycle::owner::Owner;
 use crate::client::lifecycle::process::ProcessState;
@@ -39,7 +41,6 @@ use crate::sys::fs::{file, stderr};
 use crate::sys::process::fork;
 use crate::sys::signal::signals;
 use crate::sys::sync::mutex::Mutex;
-use crate::sys::sync::set_once::SetOnce;
 use crate::sys::thread::cancel;
 
 /// The delay before a record retries after a pipeline has failed to start.
@@ -75,7 +76,7 @@ struct Node {
 /// The place for the next node, and the state of the threads that wait for it.
 #[derive(Default)]
 struct Link {
-    node: SetOnce<Node>,
+    node: OnceBox<Node>,
     direct_writers: DirectWriters,
     /// A lock that a thread holds while it creates the node: 0 when free, and otherwise the fork
     /// generation of that thread's process. A child can thus ignore a lock that it has inherited.
@@ -796,7 +797,7 @@ impl ForkChain {
     /// Stores `process` at `end`. The caller must have exclusive access to that empty link.
     fn append<'a>(&self, end: &'a Link, process: ProcessState) -> &'a ProcessState {
         process.add_streams(&self.topics);
-        let node = end.node.set(Node::new(process)).ok().expect("the link is empty");
+        let node = end.node.get_or_init(|| Node::new(process));
         &node.process
     }
 }

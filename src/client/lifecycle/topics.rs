@@ -1,16 +1,17 @@
 //! The topics of a client's streams, which outlive each of its pipelines.
 
+use once_cell::race::OnceBox;
+
 use crate::primitives::ids::{STREAMS_MAX, StreamId};
-use crate::sys::sync::set_once::SetOnce;
 
 /// The topic of each stream, in ID order. It takes no lock, because a forked child could inherit
 /// one in its locked state.
-pub(super) struct Topics([SetOnce<String>; STREAMS_MAX]);
+pub(super) struct Topics([OnceBox<String>; STREAMS_MAX]);
 
 impl Topics {
     /// Creates a list whose stream 0 has the topic `first`.
     pub(super) fn new(first: &str) -> Self {
-        let topics = Self([const { SetOnce::new() }; STREAMS_MAX]);
+        let topics = Self([const { OnceBox::new() }; STREAMS_MAX]);
         topics.add(first);
         topics
     }
@@ -29,6 +30,6 @@ impl Topics {
     }
 
     pub(super) fn iter(&self) -> impl Iterator<Item = &str> {
-        self.0.iter().map_while(SetOnce::get).map(String::as_str)
+        self.0.iter().map_while(OnceBox::get).map(String::as_str)
     }
 }

@@ -21,10 +21,11 @@ use std::panic::RefUnwindSafe;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 
+use once_cell::race::OnceBox;
+
 use crate::pipeline::control::Effect;
 use crate::record::directives::Directives;
 use crate::sys::sync::mutex::Mutex;
-use crate::sys::sync::set_once::SetOnce;
 
 /// Whether a framework passes on the calls that a temporary level enables.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -88,7 +89,7 @@ impl Framework for PolledFramework {
 /// The frameworks of one client. Nothing here waits for a lock, so a forked child can use it.
 #[derive(Default)]
 pub(super) struct Frameworks {
-    first: SetOnce<Entry>,
+    first: OnceBox<Entry>,
     /// Whether a framework may still have a temporary level.
     is_engaged: AtomicBool,
     may_block: AtomicBool,
@@ -100,7 +101,7 @@ struct Entry {
     framework: Mutex<Option<Weak<dyn Framework>>>,
     /// The latest answer of a framework that may block.
     answer: PolledFramework,
-    next: SetOnce<Entry>,
+    next: OnceBox<Entry>,
 }
 
 impl Frameworks {

@@ -7,6 +7,8 @@
 use std::panic::AssertUnwindSafe;
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
 
+use once_cell::race::OnceBox;
+
 use crate::client::level_filters::LevelFilter;
 use crate::client::logger::limits::RateLimits;
 use crate::record::Severity;
@@ -14,7 +16,6 @@ use crate::record::directives::{self, Directives, Origin, Threshold};
 use crate::record::limits::Limits;
 use crate::record::site::label::mix;
 use crate::ring::epoch;
-use crate::sys::sync::set_once::SetOnce;
 
 /// The maximum number of distinct sets of per-logger levels, such as `db=debug,http=warn`, that a
 /// client can use in its lifetime. Log calls read these sets without a lock, so none is freed
@@ -79,11 +80,11 @@ pub(crate) struct Levels {
     pub(super) level_filter: LevelFilter,
     /// Every distinct set of per-logger level rules that this client has used, without the default
     /// level. `state` refers to them by index.
-    rule_sets: Box<[SetOnce<RuleSet>]>,
+    rule_sets: Box<[OnceBox<RuleSet>]>,
     /// A cache of the minimum severity that applies to a combination of logger name, module and
     /// source file. It is allocated when per-logger levels are first set.
-    cache: SetOnce<Box<[AtomicU64]>>,
-    watchers: SetOnce<Watcher>,
+    cache: OnceBox<Box<[AtomicU64]>>,
+    watchers: OnceBox<Watcher>,
     /// The lowest severity whose calls wait for the local outputs, because of `flush_on` or because
     /// the process is exiting.
     awaited_from: AtomicU8,
@@ -99,7 +100,7 @@ struct RuleSet {
 
 struct Watcher {
     notify: AssertUnwindSafe<Box<dyn Fn(Thresholds) + Send + Sync>>,
-    next: SetOnce<Watcher>,
+    next: OnceBox<Watcher>,
 }
 
 impl Levels {
@@ -120,9 +121,9 @@ impl Levels {
             recorded: AtomicU8::new(0),
             limits: RateLimits::new(),
             level_filter,
-            rule_sets: (0..RULE_SETS_MAX).map(|_| SetOnce::new()).collect(),
-            cache: SetOnce::new(),
-            watchers: SetOnce::new(),
+            rule_sets: (0..RULE_SETS_MAX).map(|_| OnceBox::new()).collect(),
+            cache: OnceBox::new(),
+            watchers: OnceBox::new(),
             awaited_from: AtomicU8::new(Threshold::OFF.number()),
             are_writes_direct: AtomicBool::new(false),
         };
@@ -367,7 +368,7 @@ impl Levels {
             let entries = (0..CACHE_ENTRIES).map(|_| AtomicU64::new(0)).collect();
             let _set_by_another_thread = self.cache.set(Box::new(entries));
         }
-        let holds_rules = |slot: &SetOnce<RuleSet>| {
+        let holds_rules = |slot: &OnceBox<RuleSet>| {
             if slot.get().is_none() {
                 let set = RuleSet { rules: rules.clone(), matched: AtomicU64::new(0) };
                 let _set_by_another_thread = slot.set(Box::new(set));
@@ -384,7 +385,7 @@ impl Levels {
 
     /// Calls `notify` now and after each change of the levels, on the thread that makes the change.
     pub(super) fn watch(&self, notify: Box<dyn Fn(Thresholds) + Send + Sync>) {
-        let watcher = Watcher { notify: AssertUnwindSafe(notify), next: SetOnce::new() };
+        let watcher = Watcher { notify: AssertUnwindSafe(notify), next: OnceBox::new() };
         let (mut link, mut watcher) = (&self.watchers, Box::new(watcher));
         while let Err(returned) = link.set(watcher) {
             watcher = returned;

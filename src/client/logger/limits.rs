@@ -2,9 +2,10 @@
 
 use std::sync::atomic::{AtomicU16, AtomicU64, Ordering};
 
+use once_cell::race::OnceBox;
+
 use crate::record::limits::Limits;
 use crate::record::site::label::Label;
-use crate::sys::sync::set_once::SetOnce;
 
 /// The maximum number of distinct limits that a client can use in its lifetime. Log calls read them
 /// without a lock, so none is freed before the client.
@@ -13,7 +14,7 @@ const SETS_MAX: usize = 1024;
 pub(super) struct RateLimits {
     /// The index of the current limits in `sets` plus 1, or 0 if no call is limited.
     current: AtomicU16,
-    sets: Box<[SetOnce<LimitSet>]>,
+    sets: Box<[OnceBox<LimitSet>]>,
 }
 
 pub(super) struct LimitSet {
@@ -38,7 +39,7 @@ impl LimitSet {
 
 impl RateLimits {
     pub(super) fn new() -> Self {
-        Self { current: AtomicU16::new(0), sets: (0..SETS_MAX).map(|_| SetOnce::new()).collect() }
+        Self { current: AtomicU16::new(0), sets: (0..SETS_MAX).map(|_| OnceBox::new()).collect() }
     }
 
     /// Returns whether any call may be limited.
@@ -58,7 +59,7 @@ impl RateLimits {
 
     /// Returns whether the limits have changed, or `None` if there is no room for new ones.
     pub(super) fn set(&self, limits: &Limits) -> Option<bool> {
-        let holds_limits = |place: &SetOnce<LimitSet>| {
+        let holds_limits = |place: &OnceBox<LimitSet>| {
             if place.get().is_none() {
                 let set = LimitSet { limits: limits.clone(), matched: AtomicU64::new(0) };
                 let _set_by_another_thread = place.set(Box::new(set));

@@ -3,13 +3,14 @@
 //! Whether a call will wait is known only inside it, and releasing such a lock for every call would
 //! cost more than the call itself.
 
+use once_cell::race::OnceBox;
+
 use crate::primitives::own_thread;
-use crate::sys::sync::set_once::SetOnce;
 
 /// A function that calls its argument once. The calling thread holds none of logdrive's locks.
 type WaitHook = fn(wait: &mut (dyn FnMut() + Send));
 
-static HOOK: SetOnce<WaitHook> = SetOnce::new();
+static HOOK: OnceBox<WaitHook> = OnceBox::new();
 
 /// Makes the application's log calls wait inside `hook`, for room in a ring or for their output.
 /// Only the first call has an effect.

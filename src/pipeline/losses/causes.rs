@@ -1,9 +1,9 @@
 //! Remembers why the client's own records were lost, for a relay or a command that must tell its
 //! caller the outcome of particular records.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 
-use crate::primitives::chunk_map::ChunkMap;
 use crate::primitives::loss::{Cause, Loss};
 
 /// The maximum number of ranges for which the cause is remembered. That many take about 1 MiB.
@@ -16,12 +16,12 @@ const RANGES_MAX: usize = 1 << 14;
 #[derive(Debug, Default)]
 pub(crate) struct Causes {
     /// Maps the start of a range of record numbers to its end and cause. The ranges do not overlap.
-    ranges: ChunkMap<u64, (u64, Cause)>,
+    ranges: BTreeMap<u64, (u64, Cause)>,
     /// The record number below which the history is incomplete, because the oldest ranges were
     /// discarded.
     forgotten_end: u64,
     /// The end of each batch that was [tied](Causes::tie), by its first record.
-    tied: ChunkMap<u64, u64>,
+    tied: BTreeMap<u64, u64>,
 }
 
 impl Causes {
@@ -42,7 +42,7 @@ impl Causes {
             self.ranges.remove(&within);
             end = end.max(its_end);
         }
-        match self.ranges.last_before_mut(&first) {
+        match self.ranges.range_mut(..first).next_back() {
             Some((_, (before, cause))) if *cause == loss.cause && *before >= first => {
                 *before = end.max(*before);
             }

@@ -4,7 +4,8 @@
 //! the ranges of the lost records. Totals only rise and ranges are sets, so adding a loss or a
 //! whole journal twice changes nothing. A full journal gives up detail, but never a count.
 
-use crate::primitives::chunk_map::ChunkMap;
+use std::collections::BTreeMap;
+
 use crate::primitives::ids::InstanceId;
 use crate::primitives::loss::{Cause, Loss};
 use crate::primitives::lost_total::LostTotal;
@@ -61,7 +62,7 @@ impl Entry {
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Journal {
-    entries: ChunkMap<Key, Entry>,
+    entries: BTreeMap<Key, Entry>,
     range_count: usize,
     unreported_count: usize,
     /// The number of changes so far, by which its owner knows when to save it.
@@ -227,7 +228,7 @@ impl Journal {
     }
 
     fn change(&mut self, key: Key, change: impl FnOnce(&mut Entry)) {
-        let entry = self.entries.get_or_insert_default(key);
+        let entry = self.entries.entry(key).or_default();
         self.range_count -= entry.loss_count.ranges.range_count();
         self.unreported_count -= usize::from(entry.is_unreported());
         change(entry);

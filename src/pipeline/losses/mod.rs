@@ -65,17 +65,18 @@ mod journal;
 mod reports;
 mod topics;
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::primitives::chunk_map::ChunkMap;
 use crate::primitives::ids::{InstanceId, Moment, StreamId};
 use crate::primitives::loss::{Cause, DropReason, Loss};
 use crate::primitives::vec_map::VecSet;
 use crate::ring::Slice;
 use crate::stats::SenderStats;
 use crate::storage::spool::Resolution;
+use crate::sys::backport;
 use causes::Causes;
 pub(crate) use journal::Journal;
 use journal::{Key, LossCount, Subject};
@@ -125,7 +126,7 @@ pub(crate) struct Losses {
     affected: VecSet<(Key, Arc<str>)>,
     round: Option<Round>,
     /// The reports that have no outcome yet, also of earlier rounds, by their record numbers.
-    pending: ChunkMap<u64, Target>,
+    pending: BTreeMap<u64, Target>,
     observed_at: Moment,
     delivered_refusals: u64,
     unconfirmed_refusals: u64,
@@ -146,7 +147,7 @@ impl Losses {
             topics: Topics::default(),
             affected: VecSet::new(),
             round: None,
-            pending: ChunkMap::new(),
+            pending: BTreeMap::new(),
             observed_at: Moment(0),
             delivered_refusals: 0,
             unconfirmed_refusals: 0,
@@ -347,7 +348,8 @@ impl Losses {
     /// Notes the outcome of the client's own `records`, some of which may be reports. `None` means
     /// that they were damaged.
     pub(crate) fn resolve(&mut self, records: Range<u64>, outcome: Option<Resolution>) {
-        for (number, Target { topic, is_refusal }) in self.pending.extract_if(records, |_, _| true)
+        for (number, Target { topic, is_refusal }) in
+            backport::extract_if(&mut self.pending, records, |_, _| true)
         {
             let refusals = u64::from(is_refusal);
             match outcome {

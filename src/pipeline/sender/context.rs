@@ -1,5 +1,6 @@
 //! The state that the event loop shares with its router, and the outcomes that the router returns.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -22,7 +23,6 @@ use crate::pipeline::sender::routers::retry;
 use crate::pipeline::sender::routers::retry::breakers::Observations;
 use crate::pipeline::sender::routers::retry::{RetryInputs, Verdict};
 use crate::pipeline::shared::topic_metadata::TopicMetadata;
-use crate::primitives::chunk_map::ChunkMap;
 use crate::primitives::ids::{LaneId, Moment};
 use crate::primitives::names::STYLE_HEADER;
 use crate::primitives::vec_map::VecMap;
@@ -81,7 +81,7 @@ pub(super) struct SenderContext {
     /// Records that were delivered or rejected, until the event loop writes that to their spool.
     pub(super) settlements: Vec<Settlement>,
     /// The latest error of each topic, until the event loop emits it as an event.
-    pub(super) errors: ChunkMap<String, ServerError>,
+    pub(super) errors: BTreeMap<String, ServerError>,
     /// The error of each topic whose latest batch must be retried. That batch may be all that the
     /// topic has, in which case its router does not call the topic blocked.
     pub(super) retried: VecMap<Arc<str>, String>,

@@ -4,13 +4,14 @@
 //! truncation of the file and is copied by fork. Reading takes no lock, because a forked child may
 //! inherit the lock in its locked state.
 
+use once_cell::race::OnceBox;
+
 use crate::primitives::ids::StreamId;
 use crate::record::Severity;
 use crate::ring::layout;
 use crate::ring::position::SingleWriterAtomic;
 use crate::ring::raw::Memory;
 use crate::sys::sync::mutex::Mutex;
-use crate::sys::sync::set_once::SetOnce;
 
 /// A set of streams, with a bit for each.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -81,7 +82,7 @@ impl Admission {
 
 /// The topic of each stream.
 pub struct Streams {
-    names: [SetOnce<String>; layout::STREAMS_MAX],
+    names: [OnceBox<String>; layout::STREAMS_MAX],
     /// Held while a topic name is written to the arena's file, and while all names are copied to a
     /// replacement arena, so that the copy misses no new stream.
     writing: Mutex<()>,
@@ -89,11 +90,11 @@ pub struct Streams {
 
 impl Streams {
     pub(super) fn new() -> Self {
-        Self { names: [const { SetOnce::new() }; layout::STREAMS_MAX], writing: Mutex::default() }
+        Self { names: [const { OnceBox::new() }; layout::STREAMS_MAX], writing: Mutex::default() }
     }
 
     pub(crate) fn count(&self) -> usize {
-        self.names.iter().map_while(SetOnce::get).count()
+        self.names.iter().map_while(OnceBox::get).count()
     }
 
     /// Reads the stream directory of a dead process's arena. A malformed topic name becomes empty.
@@ -149,7 +150,7 @@ impl Streams {
     }
 
     fn names(&self) -> impl Iterator<Item = &String> {
-        self.names.iter().map_while(SetOnce::get)
+        self.names.iter().map_while(OnceBox::get)
     }
 }
 

@@ -14,6 +14,7 @@
 //! marker locked. The boot ID alone would miss a container's restart, which erases shared memory
 //! too.
 
+use std::collections::BTreeMap;
 use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io;
 use std::ops::Range;
@@ -21,7 +22,6 @@ use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
 
 use crate::config::Destination;
-use crate::primitives::chunk_map::ChunkMap;
 use crate::primitives::ids::InstanceId;
 use crate::storage::slots::files::read_bounded;
 use crate::storage::slots::notes::{Notes, names};
@@ -164,11 +164,11 @@ fn is_of_this_boot(marker: &Path) -> bool {
 
 /// Removes backlog markers if there are too many, but some of each client last. One shows a loss.
 fn make_room(dir: &Path) {
-    let mut seen = ChunkMap::<Vec<u8>, usize>::new();
+    let mut seen = BTreeMap::<Vec<u8>, usize>::new();
     pointers::make_room(dir, &mut |path| {
         let name = path.as_os_str().as_encoded_bytes();
         let client = &name[..name.len().saturating_sub(INSTANCE_DIGITS)];
-        let count = seen.get_or_insert_default(client.to_owned());
+        let count = seen.entry(client.to_owned()).or_default();
         *count += 1;
         *count <= KEPT_PER_CLIENT
     });

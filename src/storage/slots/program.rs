@@ -7,9 +7,10 @@
 use std::path::{Path, PathBuf};
 use std::{env, fmt, fs};
 
+use once_cell::race::OnceBox;
+
 use crate::config::Settings;
 use crate::primitives::checksum;
-use crate::sys::sync::set_once::SetOnce;
 
 const NAME_CHARS_MAX: usize = 64;
 /// What Linux appends to the path of a running executable that an upgrade has replaced.
@@ -24,7 +25,7 @@ const HASH_DIGITS_MIN: usize = 7;
 const LONG_HASH_CHARS_MIN: usize = 32;
 
 /// It is determined once, because the process may change its directory or its root later.
-static OWN: SetOnce<Option<Program>> = SetOnce::new();
+static OWN: OnceBox<Option<Program>> = OnceBox::new();
 
 /// The identity of a program, as a slot stores it.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -6,11 +6,11 @@
 //! * A single store that raises `committed` commits a group.
 //! * A segment takes no more groups after a failed write or sync.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use crate::primitives::chunk_map::ChunkMap;
 use crate::primitives::ids::{InstanceId, PartId, SourcePosition};
 use crate::storage::spool::format;
 use crate::storage::spool::format::{
@@ -260,9 +260,9 @@ fn merge(earlier: &[SourcePosition], later: &[SourcePosition]) -> Vec<SourcePosi
     if earlier.is_empty() {
         return later.to_vec();
     }
-    let mut highest = ChunkMap::<PartId, u64>::new();
+    let mut highest = BTreeMap::<PartId, u64>::new();
     for SourcePosition { part, place } in earlier.iter().chain(later) {
-        let entry = highest.get_or_insert_default(*part);
+        let entry = highest.entry(*part).or_default();
         *entry = (*entry).max(*place);
     }
     highest.into_iter().map(|(part, place)| SourcePosition { part, place }).collect()

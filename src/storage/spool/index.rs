@@ -4,14 +4,14 @@
 //! of a long backlog are unloaded and read again from the segment when needed, so memory grows per
 //! run and not per frame.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 use std::sync::Arc;
 
-use crate::primitives::chunk_map::ChunkMap;
 use crate::storage::spool::format::array_at;
 use crate::storage::spool::frame::Frame;
 use crate::storage::spool::segment_state::FrameTotals;
+use crate::sys::backport;
 
 const RUN_FRAMES_MAX: u64 = 256;
 /// The number of index entries (about 56 bytes each) to keep in memory. Beyond it, the entries of
@@ -151,7 +151,7 @@ struct Queue {
     /// The queue's batches in record order, divided into runs: consecutive batches from one
     /// segment. Each key is the number of the run's original first record, even after that record
     /// is resolved.
-    runs: ChunkMap<u64, Run>,
+    runs: BTreeMap<u64, Run>,
     totals: FrameTotals,
 }
 
@@ -162,14 +162,14 @@ impl Queue {
         let at_or_before = self.runs.range(..=record).next_back();
         let covering = at_or_before.filter(|(_, run)| run.last.records().end > record);
         let start = covering.map_or(record.saturating_add(1), |(start, _)| *start);
-        self.runs.first_from_mut(&start).map(|(start, run)| (*start, run))
+        self.runs.range_mut(start..).next().map(|(start, run)| (*start, run))
     }
 }
 
 /// The queues that have at least one pending batch.
 #[derive(Debug, Default)]
 pub(super) struct Index {
-    queues: ChunkMap<QueueKey, Queue>,
+    queues: BTreeMap<QueueKey, Queue>,
     loaded: usize,
 }
 
@@ -177,9 +177,9 @@ impl Index {
     /// Appends a pending batch to the queue `key`. Batches must be inserted in record order within
     /// each queue and segment.
     pub(super) fn insert(&mut self, key: QueueKey, entry: Entry) {
-        let queue = self.queues.get_or_insert_default(key);
+        let queue = self.queues.entry(key).or_default();
         queue.totals.add(&entry.totals());
-        if let Some((_, run)) = queue.runs.last_before_mut(&entry.first_record) {
+        if let Some((_, run)) = queue.runs.range_mut(..entry.first_record).next_back() {
             let is_loaded = !run.entries.is_empty();
             if run.first.segment == entry.segment && run.totals.batches < RUN_FRAMES_MAX {
                 run.last = entry;
@@ -208,7 +208,8 @@ impl Index {
     /// the batch from being queued then.
     pub(super) fn skip(&mut self, key: &QueueKey, entry: &Entry) {
         let queue = self.queues.get_mut(key);
-        if let Some((_, run)) = queue.and_then(|it| it.runs.last_before_mut(&entry.first_record))
+        if let Some((_, run)) =
+            queue.and_then(|it| it.runs.range_mut(..entry.first_record).next_back())
             && run.first.segment == entry.segment
         {
             run.resolved.push(entry.first_record);
@@ -289,7 +290,7 @@ impl Index {
     /// segment boundaries.
     pub(super) fn remove_segments(&mut self, records: &Range<u64>) {
         self.queues.retain(|_, queue| {
-            for (_, run) in queue.runs.extract_if(records.clone(), |_, _| true) {
+            for (_, run) in backport::extract_if(&mut queue.runs, records.clone(), |_, _| true) {
                 queue.totals.subtract(&run.totals);
                 self.loaded -= run.entries.len();
             }

@@ -5,12 +5,12 @@
 //! outcome counts or in the index. A record that is in no frame counts as damaged, so every
 //! accepted record is counted in exactly one state.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
 
-use crate::primitives::chunk_map::ChunkMap;
 use crate::primitives::loss::{Cause, Loss};
 use crate::primitives::sort;
 use crate::storage::spool::compact::{CompactedFile, ThinnedFrame};
@@ -56,7 +56,7 @@ pub struct Reader {
     ///
     /// The `bool` is true if the segment has a table with the same outcomes, so that the entry can
     /// be evicted and read again. Otherwise they are only here.
-    outcomes: ChunkMap<u64, (Outcomes, bool)>,
+    outcomes: BTreeMap<u64, (Outcomes, bool)>,
     cached_outcomes: u64,
     /// The record number from which [`Reader::next`] searches for the next pending batch: the
     /// number after the last batch that it returned.
@@ -101,7 +101,7 @@ impl Reader {
             last_batch: None,
             queueing: Queueing::default(),
             index: Index::default(),
-            outcomes: ChunkMap::new(),
+            outcomes: BTreeMap::new(),
             cached_outcomes: 0,
             next_record: 0,
             saved: log.read_send_log(end.record),
@@ -837,7 +837,7 @@ impl Reader {
             read = segment.and_then(Result::ok).map(|segment| read_outcomes(&segment, entry));
         }
         let new = || (read.unwrap_or_else(|| Outcomes::new(entry.records())), entry.has_table);
-        &mut self.outcomes.get_or_insert_with(entry.first_record, new).0
+        &mut self.outcomes.entry(entry.first_record).or_insert_with(new).0
     }
 
     fn open(&mut self, entry: &Entry) -> io::Result<Arc<Segment>> {
@@ -947,7 +947,7 @@ impl Reader {
         let keys: Vec<Option<QueueKey>> = keys.collect::<Option<_>>()?;
         self.saved = Vec::new();
         self.legacy_send_states = Vec::new();
-        let mut taken = ChunkMap::new();
+        let mut taken = BTreeMap::new();
         let mut batches = Vec::new();
         for ((id, batch), key) in all.into_iter().zip(keys) {
             let is_taken = |it: &Range<u64>| {

@@ -14,12 +14,11 @@
 //! Only the headers and the newest non-empty segment are read, however large the backlog. New
 //! groups always go to a new segment.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use crate::primitives::chunk_map::ChunkMap;
 use crate::primitives::ids::InstanceId;
 use crate::primitives::sort;
 use crate::storage::spool::compact::Summary;
@@ -368,7 +367,7 @@ impl FileInfo {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct Triage {
     /// The files that may hold pending records, as a map from segment number to file index.
-    keep: ChunkMap<u64, usize>,
+    keep: BTreeMap<u64, usize>,
     /// The files to remove, as indices into the list of files found. Their segments were already
     /// freed, or were replaced by a compacted segment.
     free: Vec<usize>,

@@ -6,10 +6,9 @@
 //! in a damaged group. Above it, only complete groups count, because the records of a partial group
 //! are still in the rings.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 
-use crate::primitives::chunk_map::ChunkMap;
 use crate::primitives::ids::{PartId, SourcePosition};
 use crate::storage::spool::format;
 use crate::storage::spool::format::{
@@ -177,7 +176,7 @@ impl TailScan {
         sections: &Sections,
     ) -> TailScan {
         let mut tail = TailScan { tail_unknown: !sections.committed_fits, ..TailScan::default() };
-        let mut positions = ChunkMap::<PartId, u64>::new();
+        let mut positions = BTreeMap::<PartId, u64>::new();
         for section in &sections.ranges {
             let mut offset = section.start;
             while let Some(found) = next_item(source, address, offset..section.end, Trust::Nothing)
@@ -189,7 +188,7 @@ impl TailScan {
                         tail.add_group(&header);
                         let bytes = source.bytes(found.offset..found.end());
                         for SourcePosition { part, place } in header.positions(bytes) {
-                            let highest = positions.get_or_insert_default(part);
+                            let highest = positions.entry(part).or_default();
                             *highest = place.max(*highest);
                         }
                     }

@@ -48,11 +48,11 @@
 //!
 //! The cluster and topic are recorded because a producer ID means nothing elsewhere.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::ops::Range;
 
 use crate::primitives::checksum;
-use crate::primitives::chunk_map::ChunkMap;
 use crate::primitives::token_map::TokenSet;
 use crate::primitives::vec_map::VecMap;
 use crate::storage::spool::disk::DiskFile;
@@ -214,7 +214,7 @@ impl SavedBatch {
     /// The exception is a batch whose first frame holds an outcome, which is always kept. That
     /// outcome was saved before any of the batch's frames was marked as resolved.
     pub(super) fn from_send_states(frames: &[(Range<u64>, SendState)]) -> Vec<Self> {
-        let mut batches: ChunkMap<u64, (Self, u32)> = ChunkMap::new();
+        let mut batches: BTreeMap<u64, (Self, u32)> = BTreeMap::new();
         for (records, send_state) in frames {
             let SendState { producer_id, epoch, base_sequence, partition, part, .. } = *send_state;
             let mut batch = Self {
@@ -285,7 +285,7 @@ pub(crate) struct SendLog {
     /// The bytes of the file up to the last entry. Those before the first entry are never written.
     image: Vec<u8>,
     /// The length of each entry.
-    entries: ChunkMap<EntryId, usize>,
+    entries: BTreeMap<EntryId, usize>,
     /// The parts of `image` that the file does not have yet.
     unwritten: Vec<Range<usize>>,
     /// The partitions whose entries those parts belong to, as `partition_key` identifies them.

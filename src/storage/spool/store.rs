@@ -12,13 +12,13 @@
 //! * Words that could not be written are kept in memory. This process sees them, and the next store
 //!   tries to write them again.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use crate::primitives::chunk_map::ChunkMap;
 use crate::storage::spool::disk::{Directory, DiskFile};
 use crate::storage::spool::format::{COMMITTED, DATA_START};
 use crate::storage::spool::options::StoreKind;
@@ -376,7 +376,7 @@ pub(crate) struct FileBytes {
     len: usize,
     /// The 64-bit updates that could not be written to the file, by offset. Reads still see them,
     /// and the next `store_words` retries them.
-    unsaved: Mutex<ChunkMap<usize, u64>>,
+    unsaved: Mutex<BTreeMap<usize, u64>>,
 }
 
 impl FileBytes {

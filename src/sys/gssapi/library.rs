@@ -2,16 +2,17 @@
 
 use std::ffi::{CStr, c_char, c_int, c_uint, c_void};
 
+use once_cell::race::OnceBox;
+
 use crate::sys::gssapi::Error;
 use crate::sys::process::gate;
-use crate::sys::sync::set_once::SetOnce;
 
 /// It depends on libkrb5, so its handle also finds that library's functions.
 const FILE: &CStr = c"libgssapi_krb5.so.2";
 const PACKAGES: &str = "MIT Kerberos 1.15 or newer: the package libgssapi-krb5-2 (Debian, Ubuntu) \
     or krb5-libs (Red Hat, Alpine)";
 
-static LOADED: SetOnce<Library> = SetOnce::new();
+static LOADED: OnceBox<Library> = OnceBox::new();
 
 /// A pointer to something that only the library reads.
 pub(super) type Handle = *mut c_void;

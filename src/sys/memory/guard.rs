@@ -174,7 +174,7 @@ mod tests {
 
     use crate::sys::memory::mapping::Mapping;
     use crate::sys::signal::signal_handlers::install_guard;
-    use crate::sys::sync::set_once::SetOnce;
+    use once_cell::race::OnceBox;
 
     #[test]
     fn a_truncated_mapping_reads_as_zeros_and_is_marked_dead() {
@@ -197,7 +197,7 @@ mod tests {
     }
 
     /// The SIGBUS action that the application's handler replaced when it was installed after ours.
-    static FOUND: SetOnce<libc::sigaction> = SetOnce::new();
+    static FOUND: OnceBox<libc::sigaction> = OnceBox::new();
 
     /// Restores the previous handler and raises the signal again, as Python's faulthandler does.
     extern "C" fn put_back_and_raise(signal: libc::c_int) {

@@ -2,18 +2,19 @@
 //!
 //! The child never touches the inherited value, so that value may contain a lock.
 
+use once_cell::race::OnceBox;
+
 use crate::sys::process::fork;
-use crate::sys::sync::set_once::SetOnce;
 
 /// A lazily initialized global of which each process has its own value: a forked child creates a
 /// new one instead of using its parent's.
 ///
 /// It is a linked list of values, each tagged with the `fork::generation` of its process.
-pub(crate) struct PerProcess<T>(SetOnce<(u64, T, Box<PerProcess<T>>)>);
+pub(crate) struct PerProcess<T>(OnceBox<(u64, T, Box<PerProcess<T>>)>);
 
 impl<T> PerProcess<T> {
     pub(crate) const fn new() -> Self {
-        Self(SetOnce::new())
+        Self(OnceBox::new())
     }
 
     /// Returns this process's value if it has one. Async-signal-safe.

@@ -15,11 +15,11 @@ use std::ptr;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use libc::{SIG_DFL, SIG_IGN, c_int, c_void, siginfo_t};
+use once_cell::race::OnceBox;
 
 use crate::sys::memory::guard;
 use crate::sys::signal::stack_canary::{Mark, StackCanary, Vantage};
 use crate::sys::signal::{signal_stack, signals};
-use crate::sys::sync::set_once::SetOnce;
 use crate::sys::{errno, os};
 
 const FAULTS: [c_int; 4] = [libc::SIGSEGV, libc::SIGBUS, libc::SIGILL, libc::SIGFPE];
@@ -70,7 +70,7 @@ pub(crate) enum Handler {
 struct Slot {
     signal: c_int,
     /// The action that ours has replaced.
-    previous: SetOnce<libc::sigaction>,
+    previous: OnceBox<libc::sigaction>,
     /// Whether that action has `SA_RESETHAND`, and has been used.
     is_spent: AtomicBool,
     has_hooks: AtomicBool,
@@ -87,7 +87,7 @@ struct Delivery {
     is_direct: bool,
 }
 
-static HOOKS: SetOnce<Hooks> = SetOnce::new();
+static HOOKS: OnceBox<Hooks> = OnceBox::new();
 static SLOTS: [Slot; 7] = [
     Slot::new(libc::SIGSEGV),
     Slot::new(libc::SIGBUS),
@@ -170,7 +170,7 @@ impl Slot {
     const fn new(signal: c_int) -> Self {
         Self {
             signal,
-            previous: SetOnce::new(),
+            previous: OnceBox::new(),
             is_spent: AtomicBool::new(false),
             has_hooks: AtomicBool::new(false),
         }

@@ -6,5 +6,4 @@
 pub(crate) mod atomic_arc;
 pub(crate) mod event_count;
 pub(crate) mod mutex;
-pub(crate) mod set_once;
 pub(crate) mod sleeper;

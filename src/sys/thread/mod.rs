@@ -136,15 +136,6 @@ pub(crate) fn start<T: Send + 'static>(
     name: &str,
     body: impl FnOnce() -> T + Send + 'static,
 ) -> io::Result<Thread<T>> {
-    start_boxed(name, Box::new(body))
-}
-
-/// It is compiled once for each type of result, and not for each caller.
-#[inline(never)]
-fn start_boxed<T: Send + 'static>(
-    name: &str,
-    body: Box<dyn FnOnce() -> T + Send>,
-) -> io::Result<Thread<T>> {
     super::module::pin();
     let end = Mutex::new(Completion { is_finished: false, result: None });
     let shared = Arc::new(JoinState { end, ended: Condvar::default(), handle: OnceLock::new() });

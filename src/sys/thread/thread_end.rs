@@ -9,9 +9,9 @@
 use std::cell::Cell;
 use std::panic::catch_unwind;
 
-use crate::sys::sync::set_once::SetOnce;
+use once_cell::race::OnceBox;
 
-static KEY: SetOnce<libc::pthread_key_t> = SetOnce::new();
+static KEY: OnceBox<libc::pthread_key_t> = OnceBox::new();
 
 /// What a hook releases. A thread has at most one hook for each purpose, and they run in this
 /// order.
@@ -75,7 +75,7 @@ fn create_key() -> Option<libc::pthread_key_t> {
         return None;
     }
     match KEY.set(Box::new(key)) {
-        Ok(key) => Some(*key),
+        Ok(()) => Some(key),
         Err(_other_was_faster) => {
             // SAFETY: the key was created above, and no other thread has seen it.
             unsafe { libc::pthread_key_delete(key) };

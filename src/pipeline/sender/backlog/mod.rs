@@ -29,6 +29,7 @@ pub(super) mod arrivals;
 mod order_hold;
 pub(super) mod selection;
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
@@ -42,7 +43,6 @@ use crate::pipeline::shared::adoption_state::Phase;
 use crate::pipeline::shared::mailbox::Mailbox;
 use crate::pipeline::shared::space::{QueueLoad, Victim};
 use crate::pipeline::shared::spool_handle::SpoolHandle;
-use crate::primitives::chunk_map::ChunkMap;
 use crate::primitives::ids::{InstanceId, Moment};
 use crate::primitives::loss::{Cause, Loss};
 use crate::primitives::lost_total::LostTotal;
@@ -58,6 +58,7 @@ use crate::storage::spool::{
     DropReason, Entry, Frame, QueueClass, QueueInfo, QueueKey, Queueing, Reader, Resolution,
     Totals, Unavailable,
 };
+use crate::sys::backport;
 
 /// With `spool.order=fresh_first`, recent records are sent before older ones. A record counts as
 /// recent for at least one and at most two of these intervals after it enters the spool.
@@ -118,7 +119,7 @@ struct Spool {
     /// The records of batches that wait for a retry. They are not offered either, but may be
     /// evicted, and do not keep the spool open.
     suspended: RangeSet,
-    cursors: ChunkMap<QueueKey, Cursor>,
+    cursors: BTreeMap<QueueKey, Cursor>,
     /// Whether the spool's send log has been read. That log lists the batches that the previous
     /// process may have sent, which must be resent with the same sequence numbers.
     is_restored: bool,
@@ -145,7 +146,7 @@ impl Spool {
             state: State::Open(Box::new(source)),
             acquired: RangeSet::default(),
             suspended: RangeSet::default(),
-            cursors: ChunkMap::new(),
+            cursors: BTreeMap::new(),
             is_restored: false,
             is_journaled: false,
             has_new_losses: false,
@@ -224,7 +225,7 @@ struct FreshFirst {
 }
 
 pub(super) struct Backlog {
-    spools: ChunkMap<SpoolId, Spool>,
+    spools: BTreeMap<SpoolId, Spool>,
     mailbox: Arc<Mailbox>,
     counters: Arc<Counters>,
     queueing: Queueing,
@@ -269,7 +270,7 @@ impl Backlog {
         let now = Moment(0);
         let fresh_first =
             FreshFirst { share, old_credit: 0, record_counts: [0; 2], interval_started_at: now };
-        let mut spools = ChunkMap::new();
+        let mut spools = BTreeMap::new();
         spools.insert(OWN, Spool { is_restored: true, is_journaled: true, ..Spool::new(own, now) });
         Self {
             spools,
@@ -409,10 +410,7 @@ impl Backlog {
             return;
         }
         let now = self.now;
-        let mut unused: Vec<&mut Spool> = self
-            .spools
-            .iter_mut()
-            .filter(|(id, _)| **id < OWN)
+        let mut unused: Vec<&mut Spool> = (self.spools.range_mut(..OWN).rev())
             .map(|(_, spool)| spool)
             .filter(|it| it.acquired.is_empty() && matches!(it.state, State::Open(_)))
             .collect();
@@ -422,7 +420,7 @@ impl Backlog {
         };
         unused.retain(|it| it.is_restored && !it.is_loading(now) && is_idle(it));
         self.is_unavailable = true;
-        let Some(spool) = unused.into_iter().rev().min_by_key(|it| it.used_at) else {
+        let Some(spool) = unused.into_iter().min_by_key(|it| it.used_at) else {
             self.needs_slot = true;
             if !has_candidates {
                 self.order_hold.on_no_room(self.progress());
@@ -510,7 +508,7 @@ impl Backlog {
     ) -> Vec<SpoolHandle> {
         let is_done =
             |_: &SpoolId, spool: &mut Spool| spool.drained().is_some_and(|it| !is_needed(it));
-        let drained = self.spools.extract_if(..OWN, is_done);
+        let drained = backport::extract_if(&mut self.spools, ..OWN, is_done);
         drained.into_iter().filter_map(|(_, spool)| spool.into_source()).collect()
     }
 
@@ -521,11 +519,11 @@ impl Backlog {
     }
 
     /// Returns the size of each queue. `is_blocked` is asked about its topic.
-    pub(super) fn loads(&self, is_blocked: impl Fn(&str) -> bool) -> ChunkMap<QueueKey, QueueLoad> {
-        let mut loads = ChunkMap::<QueueKey, QueueLoad>::new();
+    pub(super) fn loads(&self, is_blocked: impl Fn(&str) -> bool) -> BTreeMap<QueueKey, QueueLoad> {
+        let mut loads = BTreeMap::<QueueKey, QueueLoad>::new();
         for (id, spool) in &self.spools {
             for (key, queue) in spool.queues() {
-                let load = loads.get_or_insert_default(key.clone());
+                let load = loads.entry(key.clone()).or_default();
                 load.bytes += queue.bytes;
                 load.error_bytes += queue.error_bytes;
                 if *id != OWN {
@@ -684,7 +682,7 @@ impl Backlog {
             }
             let spool = self.spools.get_mut(&id)?;
             match spool.queue(key).map(|queue| queue.newest.records().end) {
-                Some(end) => spool.cursors.get_or_insert_default(key.clone()).next = end,
+                Some(end) => spool.cursors.entry(key.clone()).or_default().next = end,
                 None => drop(spool.cursors.remove(key)),
             }
             if spool.is_loading(self.now) {
@@ -837,7 +835,7 @@ impl Backlog {
     }
 
     fn cursor_mut(&mut self, spool: SpoolId, key: &QueueKey) -> Option<&mut Cursor> {
-        Some(self.spools.get_mut(&spool)?.cursors.get_or_insert_default(key.clone()))
+        Some(self.spools.get_mut(&spool)?.cursors.entry(key.clone()).or_default())
     }
 
     /// Moves a queue's read position back to the start in every spool. All its pending records are

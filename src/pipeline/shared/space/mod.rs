@@ -49,7 +49,8 @@
 //! A *queue* is the backlog of one topic, with Kafka's keyed records and each Elasticsearch day
 //! counted separately.
 
-use crate::primitives::chunk_map::ChunkMap;
+use std::collections::BTreeMap;
+
 use crate::record::Severity;
 use crate::ring::{Admission, StreamSet};
 use crate::storage::spool::{ERROR_SEVERITY, FIRST_SEGMENT_BYTES, QueueKey};
@@ -131,7 +132,7 @@ pub(crate) struct QueueLoad {
 /// The sender's half of the inventory.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Loads {
-    pub queues: ChunkMap<QueueKey, QueueLoad>,
+    pub queues: BTreeMap<QueueKey, QueueLoad>,
     /// Whether the orphans that were found at startup are included.
     pub is_complete: bool,
     /// Whether any connection is open.

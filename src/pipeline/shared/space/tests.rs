@@ -80,7 +80,7 @@ fn inventory(words: &str) -> (Inventory, Occasion) {
         let bytes = value.trim_end_matches('!').parse::<u64>().unwrap() * MIB;
         let (topic, field) = name.split_once('.').unwrap_or((name, ""));
         if TOPICS.contains(&topic) {
-            let load = loads.queues.get_or_insert_default(key(topic));
+            let load = loads.queues.entry(key(topic)).or_default();
             match field {
                 "adopted" => load.adopted_bytes = bytes,
                 "errors" => load.error_bytes = bytes,

@@ -7,11 +7,11 @@
 
 mod segment;
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use crate::batch::Header;
-use crate::primitives::chunk_map::ChunkMap;
 use crate::primitives::ids::InstanceId;
 use crate::primitives::sort;
 use crate::storage::inspect::source;
@@ -20,6 +20,7 @@ use crate::storage::inspect::spool::segment::{Contents, Stored};
 use crate::storage::spool;
 use crate::storage::spool::ledger;
 use crate::storage::spool::send_log::{SavedBatch, SendLog};
+use crate::sys::backport;
 use crate::sys::fs::file;
 
 /// A summary of the pending data in one spool.
@@ -181,16 +182,16 @@ fn segment_paths(dir: &Path) -> Result<Vec<PathBuf>, SourceError> {
 #[derive(Default)]
 struct Reader {
     view: SpoolView,
-    bound: ChunkMap<(String, i32, i64, i16), Bound>,
+    bound: BTreeMap<(String, i32, i64, i16), Bound>,
     scratch: Vec<u8>,
     /// Segment files up to this number are ignored. The spool has freed them or replaced them by
     /// compaction, but may not have removed them yet.
     obsolete_through: u64,
     /// The unacknowledged Kafka batches in the send log, keyed by the number of their first record.
-    saved: ChunkMap<u64, SavedBatch>,
+    saved: BTreeMap<u64, SavedBatch>,
     /// Marks the spool frames whose sequence numbers were already counted from the send log, so
     /// that their own send state is not counted too. Holds a record number from each such frame.
-    saved_frames: ChunkMap<u64, ()>,
+    saved_frames: BTreeSet<u64>,
 }
 
 impl Reader {
@@ -263,10 +264,10 @@ impl Reader {
         let time = sealed.map_or(stored.header.max_timestamp, |sealed| sealed.base_timestamp);
         view.oldest_ms = Some(view.oldest_ms.map_or(time, |oldest| oldest.min(time)));
         let records = stored.outcomes.records();
-        let saved = self.saved.extract_if(records.clone(), |_, _| true);
+        let saved = backport::extract_if(&mut self.saved, records.clone(), |_, _| true);
         for (_, batch) in saved {
             self.add_bound(stored.topic, &batch);
-            self.saved_frames.extend(batch.records.iter().map(|it| (it.start, ())));
+            self.saved_frames.extend(batch.records.iter().map(|it| it.start));
         }
         // Earlier releases saved Kafka sequence numbers in the frame. Recovery copies them to the
         // send log, so use the frame's copy only if the send log has none.
@@ -289,7 +290,7 @@ impl Reader {
         let records = i32::try_from(batch.record_count()).unwrap_or(i32::MAX);
         let last_sequence = base_sequence.saturating_add(records - 1);
         let key = (topic.to_owned(), partition, producer_id, epoch);
-        let bound = self.bound.get_or_insert_with(key, || Bound {
+        let bound = self.bound.entry(key).or_insert_with(|| Bound {
             topic: topic.to_owned(),
             partition,
             producer_id,

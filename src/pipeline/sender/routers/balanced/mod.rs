@@ -48,7 +48,7 @@ mod probes;
 mod queue;
 
 use std::cmp::Reverse;
-use std::collections::{HashMap, VecDeque};
+use std::collections::{BTreeMap, HashMap, VecDeque};
 
 use crate::config::{Settings, SpoolOrder};
 use crate::outputs::session::{
@@ -70,11 +70,11 @@ use crate::pipeline::sender::routers::retry::breakers::{
     Attempt, Breakers, FailureKind, Observation, Probe, Reach,
 };
 use crate::pipeline::sender::routers::retry::{RetryInputs, Verdict};
-use crate::primitives::chunk_map::ChunkMap;
 use crate::primitives::ids::{LaneId, Moment};
 use crate::primitives::sort;
 use crate::stats::blocked::BlockedQueue;
 use crate::storage::spool::{DropReason, QueueKey, Resolution, SendState, SplitProgress};
+use crate::sys::backport;
 use batch::BalancedBatch;
 use http::{Body, Demand, HttpRules, Placement, Reserved, Standing};
 use queue::{Candidate, HOLDING_BACKOFFS_MAX, Origin, Queue, Wait};
@@ -123,7 +123,7 @@ enum Turn {
 }
 
 pub(crate) struct BalancedRouter {
-    queues: ChunkMap<QueueKey, Queue>,
+    queues: BTreeMap<QueueKey, Queue>,
     in_flight: HashMap<u64, InFlight>,
     http: Option<HttpRules>,
     breakers: Breakers,
@@ -143,7 +143,7 @@ impl BalancedRouter {
         let scheme = settings.target.scheme;
         let is_ordered = scheme.is_serial && settings.spool.order == SpoolOrder::Strict;
         Self {
-            queues: ChunkMap::new(),
+            queues: BTreeMap::new(),
             in_flight: HashMap::new(),
             http: HttpRules::new(settings),
             breakers: Breakers::new(settings, is_ordered, seed),
@@ -183,7 +183,7 @@ impl BalancedRouter {
         let keys = cx.backlog.keys();
         let is_gone =
             |key: &QueueKey, queue: &mut Queue| queue.in_flight == 0 && !keys.contains(key);
-        for (_, queue) in self.queues.extract_if(.., is_gone) {
+        for (_, queue) in backport::extract_if(&mut self.queues, .., is_gone) {
             // Their records were evicted, or are in a reopened spool that is not indexed yet.
             for pending in queue.into_waiting() {
                 cx.backlog.requeue(&pending.batch.selection);
@@ -342,7 +342,7 @@ impl BalancedRouter {
     }
 
     fn queue(&mut self, key: &QueueKey) -> &mut Queue {
-        self.queues.get_or_insert_with(key.clone(), || Queue::new(self.keeps_order))
+        self.queues.entry(key.clone()).or_insert_with(|| Queue::new(self.keeps_order))
     }
 
     fn enqueue(&mut self, cx: &mut SenderContext, mut pending: BalancedBatch, wait: Wait) {

@@ -1,9 +1,10 @@
 //! The balanced router's state for one queue: its waiting batches, their order and its failures.
 
+use std::collections::BTreeMap;
+
 use crate::pipeline::sender::backlog::Backlog;
 use crate::pipeline::sender::backlog::selection::{OWN, Position};
 use crate::pipeline::sender::routers::balanced::batch::{BalancedBatch, REORDER_MS_MAX};
-use crate::primitives::chunk_map::ChunkMap;
 use crate::primitives::ids::Moment;
 use crate::storage::spool::QueueKey;
 
@@ -19,11 +20,11 @@ pub(super) struct Queue {
     /// Whether a batch must wait if its timestamps are far ahead of an unacknowledged batch.
     pub(super) keeps_order: bool,
     /// The batches that are sent before the queue's records in the backlog.
-    ready: ChunkMap<Position, BalancedBatch>,
+    ready: BTreeMap<Position, BalancedBatch>,
     /// The batches that are backing off, by the time of their retry.
-    delayed: ChunkMap<(Moment, Position), BalancedBatch>,
+    delayed: BTreeMap<(Moment, Position), BalancedBatch>,
     /// The batches whose backoff has ended.
-    due: ChunkMap<Position, BalancedBatch>,
+    due: BTreeMap<Position, BalancedBatch>,
     pub(super) in_flight: usize,
     /// Whether the latest response made a batch wait.
     pub(super) has_failed: bool,
@@ -135,9 +136,8 @@ impl Queue {
 
     /// Removes the oldest batch whose backoff has ended.
     pub(super) fn take_due(&mut self, now: Moment) -> Option<BalancedBatch> {
-        while self.delayed.first_key_value().is_some_and(|(key, _)| key.0 <= now)
-            && let Some(((_, position), pending)) = self.delayed.pop_first()
-        {
+        while let Some(entry) = self.delayed.first_entry().filter(|it| it.key().0 <= now) {
+            let ((_, position), pending) = entry.remove_entry();
             self.due.insert(position, pending);
         }
         let (_, pending) = self.due.pop_first()?;

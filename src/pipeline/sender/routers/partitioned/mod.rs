@@ -77,6 +77,7 @@ mod refill;
 mod run_queue;
 mod topic;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -96,7 +97,6 @@ use crate::pipeline::sender::routers::partitioned::obstacle::{set_failure, set_s
 use crate::pipeline::sender::routers::producer::{Idempotence, ProducerIdManager};
 use crate::pipeline::sender::routers::retry;
 use crate::pipeline::sender::routers::retry::{DENIED_PAUSE, NO_TIME, Verdict};
-use crate::primitives::chunk_map::ChunkMap;
 use crate::primitives::ids::{EndpointId, LaneId, Moment};
 use crate::primitives::sort;
 use crate::primitives::token_map::TokenMap;
@@ -212,7 +212,7 @@ struct Departures {
 }
 
 pub(crate) struct PartitionedRouter {
-    topics: ChunkMap<Arc<str>, Topic>,
+    topics: BTreeMap<Arc<str>, Topic>,
     cluster: Cluster,
     pub(crate) producer: ProducerIdManager,
     /// The topic and partition of each batch in flight, by the ID of the send attempt (its token).
@@ -247,7 +247,7 @@ pub(crate) struct PartitionedRouter {
 impl PartitionedRouter {
     pub(crate) fn new(settings: &Settings, seed: u64) -> Self {
         Self {
-            topics: ChunkMap::new(),
+            topics: BTreeMap::new(),
             cluster: Cluster::new(seed),
             producer: ProducerIdManager::new(settings),
             in_flight: TokenMap::default(),
@@ -266,9 +266,9 @@ impl PartitionedRouter {
     }
 
     fn topic(&mut self, name: &Arc<str>) -> &mut Topic {
-        self.topics.get_or_insert_with(Arc::clone(name), || {
-            Topic::new(Arc::clone(name), self.random.u64(..))
-        })
+        self.topics
+            .entry(Arc::clone(name))
+            .or_insert_with(|| Topic::new(Arc::clone(name), self.random.u64(..)))
     }
 
     /// Requests metadata and a producer ID if they are needed.

@@ -7,7 +7,7 @@
 //! The breakers decide nothing about records. They observe each answer, and the retry policy reads
 //! their [`Observations`].
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
 
 use fastrand::Rng;
@@ -16,7 +16,6 @@ use crate::config::Settings;
 use crate::outputs::session::{Retriable, RetryAfter};
 use crate::pipeline::backoff::Limits;
 use crate::pipeline::sender::connections::load_balancer::Target;
-use crate::primitives::chunk_map::ChunkMap;
 use crate::primitives::ids::Moment;
 use crate::primitives::vec_map::VecMap;
 use crate::storage::spool::QueueKey;
@@ -212,7 +211,7 @@ pub(crate) struct Probe {
 }
 
 pub(crate) struct Breakers {
-    breakers: ChunkMap<QueueKey, VecMap<Target, Breaker>>,
+    breakers: BTreeMap<QueueKey, VecMap<Target, Breaker>>,
     /// The queues whose requests are limited to a few batches, because a non-retriable rejection
     /// has dropped one of their requests. An entry is removed once its queue has been unused for at
     /// least `IDLE_MAX`.
@@ -237,7 +236,7 @@ pub(crate) struct Breakers {
 impl Breakers {
     pub(crate) fn new(settings: &Settings, is_ordered: bool, seed: u64) -> Self {
         Self {
-            breakers: ChunkMap::new(),
+            breakers: BTreeMap::new(),
             slow_starts: HashMap::new(),
             throttled: VecMap::new(),
             may_be_paused: false,
@@ -537,8 +536,7 @@ impl Breakers {
     }
 
     fn touch(&mut self, now: Moment, queue: &QueueKey, server: Target) -> &mut Breaker {
-        let breaker =
-            self.breakers.get_or_insert_default(queue.clone()).get_or_insert_default(server);
+        let breaker = self.breakers.entry(queue.clone()).or_default().get_or_insert_default(server);
         breaker.used_at = now;
         breaker
     }

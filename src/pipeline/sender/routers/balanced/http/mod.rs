@@ -10,6 +10,8 @@ mod sizing;
 mod walk;
 mod window;
 
+use std::collections::BTreeMap;
+
 use crate::config::Settings;
 use crate::outputs::session::Answer;
 use crate::outputs::transmit::Included;
@@ -19,7 +21,6 @@ use crate::pipeline::sender::routers::balanced::batch::BalancedBatch;
 use crate::pipeline::sender::routers::balanced::probes;
 use crate::pipeline::sender::routers::balanced::queue::{Candidate, Queue};
 use crate::pipeline::sender::routers::retry::breakers::{Probe, Reach};
-use crate::primitives::chunk_map::ChunkMap;
 use crate::primitives::ids::{LaneId, Moment};
 use crate::storage::spool::QueueKey;
 use requests::Requests;
@@ -31,7 +32,7 @@ use window::TimeWindow;
 pub(super) struct HttpRules {
     pub(super) requests: Requests,
     sizing: Sizing,
-    windows: ChunkMap<QueueKey, TimeWindow>,
+    windows: BTreeMap<QueueKey, TimeWindow>,
     /// Whether a batch must wait if its timestamps are far ahead of an unacknowledged batch. False
     /// for outputs with daily indices, which accept records of any age.
     keeps_order: bool,
@@ -43,19 +44,19 @@ impl HttpRules {
         settings.target.scheme.is_serial.then(|| Self {
             requests: Requests::default(),
             sizing: Sizing::new(settings),
-            windows: ChunkMap::new(),
+            windows: BTreeMap::new(),
             keeps_order: keeps_order(settings),
         })
     }
 
     /// Forgets the state of all queues but the `current` ones.
-    pub(super) fn retain(&mut self, now: Moment, current: &ChunkMap<QueueKey, Queue>) {
+    pub(super) fn retain(&mut self, now: Moment, current: &BTreeMap<QueueKey, Queue>) {
         self.windows.retain(|key, _| current.contains_key(key));
         self.sizing.forget_idle(now);
     }
 
     fn window(&mut self, key: &QueueKey) -> &mut TimeWindow {
-        self.windows.get_or_insert_default(key.clone())
+        self.windows.entry(key.clone()).or_default()
     }
 
     fn has_bad_run(&self, key: &QueueKey) -> bool {

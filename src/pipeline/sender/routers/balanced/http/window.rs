@@ -1,10 +1,11 @@
 //! Keeps the batches of one queue within a store's time window.
 
+use std::collections::BTreeMap;
+
 use crate::pipeline::sender::backlog::selection::{OWN, Position};
 use crate::pipeline::sender::routers::balanced::batch::{BalancedBatch, REORDER_MS_MAX, Span};
 use crate::pipeline::sender::routers::balanced::http::walk::Walk;
 use crate::pipeline::sender::routers::balanced::queue::HOLDING_BACKOFFS_MAX;
-use crate::primitives::chunk_map::ChunkMap;
 use crate::primitives::ids::LaneId;
 
 /// The number of its own backoffs after which a batch lets others get [`REORDER_MS_MAX`] further
@@ -29,7 +30,7 @@ pub(crate) enum Placement {
 #[derive(Default)]
 pub(super) struct TimeWindow {
     /// The unacknowledged batches that limit reordering.
-    holding: ChunkMap<Position, Hold>,
+    holding: BTreeMap<Position, Hold>,
     pub(super) walk: Walk,
 }
 
