@@ -166,6 +166,7 @@ const LEFTOVERS: &[&str] = &[
 
 /// The limit for code and comments. String contents do not count, because rustfmt cannot wrap them.
 const LINE_CHARS_MAX: usize = 100;
+/// These two count lines of code. Blank lines and comments are free.
 const FILE_LINES_MAX: usize = 1500;
 const FUNCTION_LINES_MAX: usize = 70;
 
@@ -274,6 +275,11 @@ fn layer_of<'a>(folder: &'a str, entry: &str) -> &'a str {
     LAYERS.iter().copied().find(|layer| *layer == nested).unwrap_or(folder)
 }
 
+/// Returns the number of lines that are not blank, in text whose comments have been removed.
+fn count_code(lines: &[String]) -> usize {
+    lines.iter().filter(|line| !line.trim().is_empty()).count()
+}
+
 /// One file, line by line.
 struct Source<'a> {
     path: &'a str,
@@ -374,8 +380,9 @@ impl<'a> Source<'a> {
     }
 
     fn length(&self) -> Option<String> {
-        (self.ships() && self.code_lines > FILE_LINES_MAX)
-            .then(|| format!("{}: {} lines, {FILE_LINES_MAX} allowed", self.path, self.code_lines))
+        let length = count_code(&self.code[..self.code_lines]);
+        (self.ships() && length > FILE_LINES_MAX)
+            .then(|| format!("{}: {length} lines, {FILE_LINES_MAX} allowed", self.path))
     }
 
     /// Relies on rustfmt: a function ends at the next `}` with the indentation of its `fn`.
@@ -392,7 +399,7 @@ impl<'a> Source<'a> {
             let Some(ends) = body.iter().position(|line| line.trim_end() == closing) else {
                 continue;
             };
-            let length = opens + ends + 2;
+            let length = count_code(&self.code[start..start + opens + ends + 2]);
             if length > FUNCTION_LINES_MAX {
                 let place = format!("{}:{}", self.path, start + 1);
                 problems.push(format!(

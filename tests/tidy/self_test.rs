@@ -86,9 +86,10 @@ fn lengths() {
     found("src/ring/a.rs", &format!("//! a\n// \"{}\"", "x".repeat(117)), "122 characters");
     clean("src/ring/a.rs", &format!("//! a\n\"\n{}\"", "x".repeat(101)));
     let lines = |count| format!("//! a{}", "\nx;".repeat(count));
-    found("src/ring/a.rs", &lines(1500), "1501 lines, 1500 allowed");
-    clean("src/ring/a.rs", &lines(1499));
-    clean("src/ring/a.rs", &format!("{}\n#[cfg(test)]\nmod tests {{\n}}", lines(1499)));
+    found("src/ring/a.rs", &lines(1501), "1501 lines, 1500 allowed");
+    clean("src/ring/a.rs", &lines(1500));
+    clean("src/ring/a.rs", &format!("{}\n\n// b", lines(1500)));
+    clean("src/ring/a.rs", &format!("{}\n#[cfg(test)]\nmod tests {{\n}}", lines(1500)));
     clean("src/ring/tests.rs", &lines(1600));
     clean("src/ring/tests/a.rs", &lines(1600));
 }
@@ -96,7 +97,8 @@ fn lengths() {
 #[test]
 fn functions() {
     let function = |lines: usize| {
-        format!("//! a\n    pub(crate) const fn b<T>(\n    ) {{\n{}    }}", "\n".repeat(lines))
+        let body = "x;\n\n// c\n".repeat(lines);
+        format!("//! a\n    pub(crate) const fn b<T>(\n    ) {{\n{body}    }}")
     };
     found("src/ring/a.rs", &function(68), "fn b has 71 lines, 70 allowed");
     clean("src/ring/a.rs", &function(67));
