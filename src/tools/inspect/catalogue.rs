@@ -14,7 +14,7 @@ use crate::storage::inspect::source::{SourceError, SourceFile};
 use crate::storage::segments::{Found, StoredBatch};
 use crate::tools::inspect::duplicates::ForeignBatchId;
 use crate::tools::inspect::snapshot::{ListedFile, PartitionNumbers};
-use crate::tools::inspect::survey::Owner;
+use crate::tools::inspect::survey::{Owner, Run};
 use crate::tools::inspect::{snapshot, survey};
 
 /// The location of consecutive records that are in the same batch and have the same producer.
@@ -61,7 +61,8 @@ impl Catalogue {
 
     /// Builds the catalogue, and also returns whether a file was deleted before it was read.
     pub(crate) fn of_snapshot(files: &[ListedFile]) -> Result<(Self, bool), SourceError> {
-        let (mut builder, mut partitions) = (Builder::default(), PartitionNumbers::default());
+        let mut builder = Builder::default();
+        let mut partitions = PartitionNumbers::default();
         let mut has_skipped = false;
         for (number, file) in files.iter().enumerate() {
             let partition = partitions.of(file);
@@ -72,8 +73,9 @@ impl Catalogue {
             })?;
             has_skipped |= !exists && file.bytes > 0;
         }
-        let (files, damaged) =
-            (files.iter().map(|it| it.source.clone()).collect(), builder.damaged);
+
+        let files = files.iter().map(|it| it.source.clone()).collect();
+        let damaged = builder.damaged;
         Ok((Self { files, entries: builder.finish(), damaged }, has_skipped))
     }
 }
@@ -94,6 +96,7 @@ impl Builder {
             self.damaged += 1;
             return;
         };
+
         for run in survey.runs {
             let is_new = match run.owner {
                 Owner::Ours { instance, .. } => {
@@ -101,11 +104,13 @@ impl Builder {
                     *oldest = header.base_timestamp.min(*oldest);
                     true
                 }
-                Owner::Foreign => ForeignBatchId::of(header, run.index, partition)
-                    .is_none_or(|batch| self.foreign.insert(batch)),
+                Owner::Foreign => match ForeignBatchId::of(header, run.index, partition) {
+                    Some(id) => self.foreign.insert(id),
+                    None => true,
+                },
             };
             if is_new {
-                let (index, count, owner) = (run.index, run.count, run.owner);
+                let Run { index, count, owner } = run;
                 self.entries.push(Entry { file, position: batch.position, index, count, owner });
             }
         }
@@ -128,20 +133,22 @@ impl Builder {
 
 /// Trims from the sorted entries those records that an earlier entry already covers.
 fn remove_duplicates(entries: &mut Vec<Entry>) {
-    let mut of: Option<InstanceId> = None;
+    let mut current: Option<InstanceId> = None;
     let mut next = 0u64;
     entries.retain_mut(|entry| {
         let Owner::Ours { instance, first_record } = entry.owner else { return true };
-        if of != Some(instance) {
-            of = Some(instance);
+        if current != Some(instance) {
+            current = Some(instance);
             next = 0;
         }
+
         let repeated = next.saturating_sub(first_record);
         let end = first_record.saturating_add(entry.count.into());
         next = next.max(end);
         let Some(skip) = u32::try_from(repeated).ok().filter(|skip| *skip < entry.count) else {
             return false;
         };
+
         entry.index += skip;
         entry.count -= skip;
         entry.owner = Owner::Ours { instance, first_record: first_record + u64::from(skip) };

@@ -69,11 +69,13 @@ impl SeenRecords {
         if records.is_empty() {
             return Vec::new();
         }
+
         let newer = self.newer.ours.entry(instance).or_default();
         let mut fresh = uncovered(newer, records.clone());
         if let Some(older) = self.older.ours.get(&instance) {
             fresh = fresh.into_iter().flat_map(|range| uncovered(older, range)).collect();
         }
+
         let before = newer.len();
         cover(newer, records);
         self.newer.count = (self.newer.count + newer.len()).saturating_sub(before);
@@ -84,7 +86,9 @@ impl SeenRecords {
     /// Marks `batch` as seen, and returns whether it is new.
     pub(crate) fn is_fresh(&mut self, batch: ForeignBatchId) -> bool {
         let is_fresh = !self.older.foreign.contains(&batch) && self.newer.foreign.insert(batch);
-        self.newer.count += usize::from(is_fresh);
+        if is_fresh {
+            self.newer.count += 1;
+        }
         self.forget();
         is_fresh
     }
@@ -96,8 +100,10 @@ impl SeenRecords {
     }
 }
 
+/// Returns the parts of `range` that `covered` lacks.
 fn uncovered(covered: &BTreeMap<u64, u64>, range: Range<u64>) -> Vec<Range<u64>> {
-    let (mut free, mut at) = (Vec::new(), range.start);
+    let mut free = Vec::new();
+    let mut at = range.start;
     let before = covered.range(..=range.start).next_back();
     for (start, end) in before.into_iter().chain(covered.range(range.start + 1..range.end)) {
         if *start > at {
@@ -105,6 +111,7 @@ fn uncovered(covered: &BTreeMap<u64, u64>, range: Range<u64>) -> Vec<Range<u64>>
         }
         at = at.max(*end);
     }
+
     if at < range.end {
         free.push(at..range.end);
     }

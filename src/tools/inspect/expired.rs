@@ -4,6 +4,7 @@
 //! with it, so they are also those that are as old, and precede all that remains of their run.
 
 use std::collections::HashMap;
+use std::ops::Range;
 use std::path::PathBuf;
 
 use crate::primitives::end::{End, WATERMARK_INTERVAL};
@@ -12,7 +13,6 @@ use crate::storage::inspect::source::{self, SourceError};
 use crate::storage::segments::ends::EndFiles;
 use crate::storage::segments::{Deleted, RecordRanges};
 use crate::tools::inspect::ranges::Ranges;
-use std::ops::Range;
 
 /// A running client has sent a watermark within this time.
 pub(super) const WATERMARK_AGE_MS: i64 = 2 * WATERMARK_INTERVAL.as_millis() as i64;
@@ -59,6 +59,7 @@ impl Expired {
         if self.before_ms.is_none() || end.first_ms.min(end.received_ms) > self.before_ms {
             return;
         }
+
         let count = self.counts.entry(end.instance).or_default();
         if end.received_ms <= self.before_ms {
             *count = end.records.max(*count);

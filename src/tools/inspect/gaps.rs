@@ -70,6 +70,7 @@ impl Span {
         let Some(first) = RecordIter::new(header, records).next().transpose()? else {
             return Ok(());
         };
+
         if let Some(identity) = batch::identity(&first)
             && identity.record_count == header.record_count.cast_unsigned()
         {
@@ -83,6 +84,7 @@ impl Span {
             spans.push(Self { instance: identity.instance, origin, stretch });
             return Ok(());
         }
+
         // A relay has merged several batches, or another producer has written this one.
         survey::walk(header, records, |record| {
             let Owner::Ours { instance, first_record } = record.run.owner else { return };
@@ -126,6 +128,7 @@ impl Numbers {
                 .instances
                 .insert(end.instance, Seen { origin, stretches: Stretches::default() });
         };
+
         for dir in dirs {
             EndFiles::ends(dir)
                 .read_newest(END_FILES_MAX, &mut add)
@@ -138,10 +141,12 @@ impl Numbers {
         if self.has_overflowed {
             return;
         }
+
         let seen = self.instances.entry(span.instance).or_default();
         if seen.origin.is_none() {
             seen.origin = span.origin;
         }
+
         self.stretches -= seen.stretches.len();
         seen.stretches.add(span.stretch);
         self.stretches += seen.stretches.len();
@@ -170,12 +175,15 @@ impl Numbers {
         if self.has_overflowed {
             return Ok(None);
         }
+
         let expired = Expired::read(dirs, self.omitted_before.unwrap_or(i64::MIN))?;
         let mut gaps = Vec::new();
         for (instance, Seen { origin, stretches }) in &self.instances {
             // A search that ends at some time has not read the last records.
-            let told = self.ends.get(instance).filter(|_| *times.end() == i64::MAX);
+            let is_read_to_end = *times.end() == i64::MAX;
+            let told = if is_read_to_end { self.ends.get(instance) } else { None };
             let end = stretches.end().max(told.copied().unwrap_or(0));
+
             let kept = expired.end_of(*instance)..end;
             for records in ranges::without(&[kept], stretches.ranges()) {
                 let gap = Gap {

@@ -36,6 +36,7 @@ impl Ranges {
     pub fn coverage(&self) -> Coverage {
         let mut sorted: Vec<_> = self.0.iter().filter(|range| !range.is_empty()).cloned().collect();
         sorted.sort_by_key(|range| (range.start, range.end));
+
         let mut coverage = Coverage::default();
         for range in sorted {
             let end_before = coverage.covered.last().map_or(0, |last: &Range<u64>| last.end);
@@ -43,6 +44,7 @@ impl Ranges {
             let fresh = range.end.saturating_sub(fresh_from);
             coverage.unique += fresh;
             coverage.repeated += range.end - range.start - fresh;
+
             match coverage.covered.last_mut() {
                 Some(last) if range.start <= last.end => last.end = last.end.max(range.end),
                 Some(_) | None => coverage.covered.push(range),
@@ -95,6 +97,7 @@ pub(crate) fn without(
         }
         rest.push(start..range.end);
     }
+
     rest.retain(|range| !range.is_empty());
     rest
 }

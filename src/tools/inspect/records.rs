@@ -77,8 +77,10 @@ pub(crate) fn for_each_stored<E: From<ReadError>>(
     open: impl Fn(usize) -> Result<Option<SegmentReader>, SourceError>,
     mut visit: impl FnMut(&CataloguedRecord<'_>, Option<Origin<'_>>) -> Result<(), E>,
 ) -> Result<bool, E> {
-    let (mut readers, mut has_skipped) = (Readers::default(), false);
+    let mut readers = Readers::default();
+    let mut has_skipped = false;
     let mut scratch = Vec::new();
+
     // Read a batch once for all its consecutive entries, because a crafted batch can have one entry
     // per record.
     let same_batch = |a: &Entry, b: &Entry| (a.file, a.position) == (b.file, b.position);
@@ -89,14 +91,18 @@ pub(crate) fn for_each_stored<E: From<ReadError>>(
             has_skipped = true;
             continue;
         };
+
         let records = survey::uncompressed(&batch.header, batch.body, &mut scratch);
         let records = RecordIter::new(&batch.header, records.map_err(ReadError::from)?);
-        let (mut views, mut next) = (records.clone(), 0);
+        let mut views = records.clone();
+        let mut next = 0;
         let mut origin = None;
         for entry in entries {
             if entry.index < next {
-                (views, next) = (records.clone(), 0);
+                views = records.clone();
+                next = 0;
             }
+
             let end = entry.index.saturating_add(entry.count);
             for (index, view) in (next..end).zip(views.by_ref()) {
                 let view = view.map_err(ReadError::from)?;
@@ -104,6 +110,7 @@ pub(crate) fn for_each_stored<E: From<ReadError>>(
                 if batch::identity(&view).is_some() {
                     origin = Origin::of(&view);
                 }
+
                 let Some(number) = index.checked_sub(entry.index) else { continue };
                 let origin = origin.filter(|_| entry.owner != Owner::Foreign);
                 let offset = batch.header.base_offset.saturating_add(view.offset_delta.into());
@@ -170,6 +177,7 @@ impl Readers {
         if self.0.len() >= OPEN_FILES_MAX && !self.0.contains_key(&index) {
             self.0.clear();
         }
+
         let reader = match self.0.entry(index) {
             hash_map::Entry::Occupied(open) => open.into_mut(),
             hash_map::Entry::Vacant(closed) => match open()? {
@@ -177,6 +185,7 @@ impl Readers {
                 None => return Ok(None),
             },
         };
+
         reader.seek(position).map_err(source::error_at(&file.path))?;
         match reader.next_found().map_err(source::error_at(&file.path))? {
             Some(Found::Batch(batch)) => Ok(Some(batch)),

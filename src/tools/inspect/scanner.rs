@@ -128,9 +128,8 @@ impl Scanner {
     pub(crate) fn skip_older(&mut self, time: SystemTime) -> bool {
         let mut has_skipped = false;
         for file in &mut self.files {
-            if !file.is_finished
-                && file.listed.modified.is_some_and(|modified| modified < time)
-                && !layout::ahead_path(&file.listed.source.path).exists()
+            let is_old = file.listed.modified.is_some_and(|modified| modified < time);
+            if !file.is_finished && is_old && !layout::ahead_path(&file.listed.source.path).exists()
             {
                 file.skipped_at = Some(file.position);
                 file.position = file.listed.bytes;
@@ -181,6 +180,7 @@ impl Scanner {
                 files => found.extend(files?),
             }
         }
+
         self.list(found);
         Ok(())
     }
@@ -192,14 +192,16 @@ impl Scanner {
             earlier.iter().map(|it| (&it.listed.source.path, it)).collect();
         let read_until: HashMap<_, _> =
             earlier.iter().map(|it| (it.dir(), it.next_offset)).collect();
+
         for listed in found {
             let known = vanished.get(&listed.source.path).copied();
             let known = known.filter(|known| listed.continues(&known.listed, known.position));
             if known.is_some() {
                 vanished.remove(&listed.source.path);
             }
-            let (position, next_offset) =
-                known.map_or((0, listed.base_offset()), |it| (it.position, it.next_offset));
+
+            let position = known.map_or(0, |it| it.position);
+            let next_offset = known.map_or(listed.base_offset(), |it| it.next_offset);
             let is_finished =
                 known.is_some_and(|it| it.is_finished && listed.is_unchanged(&it.listed));
             let topic = self.number(&listed.source.partition.topic);
@@ -214,6 +216,7 @@ impl Scanner {
                 next_offset,
                 torn: None,
             };
+
             // Records can be both written and deleted between two listings.
             let is_first = self.files.last().is_none_or(|before| before.dir() != file.dir());
             if is_first && let Some(Some(offset)) = read_until.get(&file.dir()) {
@@ -221,12 +224,14 @@ impl Scanner {
             }
             self.files.push(file);
         }
+
         for file in vanished.values().filter(|file| file.position > 0) {
             self.newest_vanished = self.newest_vanished.max(file.listed.modified);
         }
-        let begins = |at: usize| at == 0 || !self.has_next_segment(at - 1);
+
+        let begins_partition = |at: usize| at == 0 || !self.has_next_segment(at - 1);
         self.turns = (0..self.files.len())
-            .filter(|at| begins(*at))
+            .filter(|at| begins_partition(*at))
             .map(|at| Reverse((i64::MIN, at)))
             .collect();
     }
@@ -255,6 +260,7 @@ impl Scanner {
             let mut pieces = Vec::new();
             let position = self.files[at].position;
             let has_more = self.read_pieces(at, batches_max, &mut pieces)?;
+
             let reached = median_time(&pieces).map_or(time, |median| median.max(time));
             if has_more {
                 self.turns.push(Reverse((reached, at)));
@@ -279,17 +285,20 @@ impl Scanner {
         let has_next_segment = self.has_next_segment(at);
         let file = &mut self.files[at];
         let turn_ends = file.position + TURN_BYTES;
+
         loop {
             let piece = reader.next_piece().map_err(source::error_at(&file.listed.source.path))?;
             let Some(piece) = piece else {
                 file.is_finished = true;
                 return Ok(false);
             };
+
             // The receiver may still be writing the rest of this batch.
             if matches!(piece, Piece::Torn(_)) && !has_next_segment {
                 file.torn = Some(file.position..piece.end());
                 return Ok(false);
             }
+
             file.advance_past(&piece);
             pieces.push(piece);
             if reader.ends_before(file.position) {
@@ -314,10 +323,12 @@ impl Scanner {
         if let Some(reader) = self.readers.remove(&at) {
             return Ok(Some(reader));
         }
+
         let file = &mut self.files[at];
         if file.is_finished || file.listed.bytes == 0 {
             return Ok(None);
         }
+
         let Some(mut reader) = file.listed.open()? else {
             self.has_skipped = true;
             file.next_offset = None;
@@ -338,6 +349,7 @@ fn median_time(pieces: &[Piece]) -> Option<i64> {
             Piece::Damaged(_) | Piece::Torn(_) => {}
         }
     }
+
     times.sort_unstable();
     (times.len() >= TURN_BATCHES_MIN).then(|| times[times.len() / 2])
 }

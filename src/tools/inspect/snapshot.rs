@@ -46,6 +46,7 @@ pub(crate) fn take_readable(dir: &Path, mut skip: impl FnMut(SourceError)) -> Ve
         skip(source::error_at(dir)(error));
         Vec::new()
     });
+
     let mut files = Vec::new();
     for partition in partitions {
         match source::partition_files(dir, &partition).and_then(measure) {
@@ -62,7 +63,8 @@ pub(crate) fn measure(files: Vec<SourceFile>) -> Result<Vec<ListedFile>, SourceE
     for source in files {
         let metadata = layout::unless_deleted(std::fs::metadata(&source.path));
         if let Some(metadata) = metadata.map_err(source::error_at(&source.path))? {
-            let (bytes, modified) = (metadata.len(), metadata.modified().ok());
+            let bytes = metadata.len();
+            let modified = metadata.modified().ok();
             listed.push(ListedFile { source, bytes, modified, id: FileId::of(&metadata) });
         }
     }
@@ -85,10 +87,12 @@ impl ListedFile {
             if !reader.is_compressed() || metadata.len() != self.bytes {
                 reader.stop_at(self.bytes);
             }
+
             // Inodes are not compared, because some FUSE file systems renumber files at any time.
             let is_same = FileId::of(&metadata).created == self.id.created;
             Ok((is_same || reader.replaces(self.id.created)).then_some(reader))
         };
+
         let reader = layout::unless_deleted(open()).map_err(source::error_at(&self.source.path))?;
         Ok(reader.flatten())
     }

@@ -142,18 +142,21 @@ pub(super) fn walk(
     let mut views = RecordIter::new(header, records);
     let is_compacted = header.last_offset_delta >= header.record_count;
     let mut next_position = 0;
+
     for index in 0_u32.. {
         let rest = views.rest();
         let Some(view) = views.next().transpose()? else { break };
         let time = view.timestamp_ms;
         found.oldest_ms = Some(found.oldest_ms.map_or(time, |oldest| oldest.min(time)));
+
         // The record's index before Kafka compacted the batch.
         let position = if is_compacted { view.offset_delta.cast_unsigned() } else { index };
         if let Some(identity) = batch::identity(&view) {
             covered_until = position.saturating_add(identity.record_count);
             origin = Origin::of(&view);
-            let (instance, first_record) = (identity.instance, identity.first_record);
-            found.runs.push(Run { index, count: 0, owner: Owner::Ours { instance, first_record } });
+            let owner =
+                Owner::Ours { instance: identity.instance, first_record: identity.first_record };
+            found.runs.push(Run { index, count: 0, owner });
         } else if position >= covered_until && !found.ends_foreign() {
             origin = None;
             found.runs.push(Run { index, count: 0, owner: Owner::Foreign });
@@ -161,11 +164,13 @@ pub(super) fn walk(
             && let Some(&Run { count, owner: Owner::Ours { instance, first_record }, .. }) =
                 found.runs.last()
         {
+            // Compaction has removed records here, so the numbers jump.
             let passed = u64::from(count) + u64::from(position - next_position);
             let first_record = first_record.saturating_add(passed);
             found.runs.push(Run { index, count: 0, owner: Owner::Ours { instance, first_record } });
         }
         next_position = position.saturating_add(1);
+
         if let Some(run) = found.runs.last_mut() {
             let encoded = &rest[..rest.len() - views.rest().len()];
             visit(&WalkedRecord { view: &view, encoded, origin, run: *run });
@@ -196,8 +201,10 @@ pub fn loss(record: &RecordView<'_>, instance: InstanceId) -> Option<Loss> {
 
 /// The ranges that a record of `instance` reports as lost. Empty unless it is a loss report.
 pub fn losses(record: &RecordView<'_>, instance: InstanceId) -> Vec<Loss> {
-    let value = record.headers().find(|(name, _)| *name == LOSS_NAME).and_then(|(_, value)| value);
-    let Some(value) = value else { return Vec::new() };
+    let Some((_, Some(value))) = record.headers().find(|(name, _)| *name == LOSS_NAME) else {
+        return Vec::new();
+    };
+
     let ranges = loss::Loss::all_from_header(value, instance).into_iter().map(|found| Loss {
         instance: found.instance,
         first_record: found.records.start,

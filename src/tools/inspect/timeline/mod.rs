@@ -77,6 +77,7 @@ impl Timeline {
     ) -> Result<Self, SourceError> {
         let numbers = Numbers::with_ends(dirs)?;
         let mut files = Files { scanner: Scanner::of(dirs, topic)?, skipped_before_ms: None };
+
         if let Ok(since_ms) = u64::try_from(since_ms) {
             let since = Duration::from_millis(since_ms).saturating_sub(CLOCK_SKEW_MAX);
             if files.scanner.skip_older(SystemTime::UNIX_EPOCH + since) {
@@ -139,7 +140,8 @@ impl Timeline {
 
     /// Returns whether records were deleted before they were read, since the last call.
     pub(crate) fn take_skipped(&mut self) -> bool {
-        self.source.take_skipped() | std::mem::take(&mut self.has_skipped)
+        let has_source_skipped = self.source.take_skipped();
+        std::mem::take(&mut self.has_skipped) || has_source_skipped
     }
 
     /// Returns the number of bytes scanned so far and the total size of the listed files.
@@ -189,12 +191,14 @@ impl Timeline {
             {
                 self.workers.submit(turn, self.times.clone());
             }
+
             let Some(time) = self.workers.next_time() else { return Ok(()) };
             let has_come = |next| next <= time.saturating_mul(NANOS_PER_MILLI);
             let is_due = self.queue.is_full() && self.queue.next_time().is_some_and(has_come);
             if is_due || self.queue.is_over_budget() {
                 return Ok(());
             }
+
             let Some((file, findings)) = self.workers.take() else { return Ok(()) };
             self.damaged += findings.damaged;
             if findings.has_omitted {
@@ -215,11 +219,13 @@ impl Timeline {
         else {
             return Ok(());
         };
+
         let selection = match (selection, kept) {
             (Some(selection), _) => Ok(Some(selection)),
             (None, Some(kept)) => self.select(file, &kept).map(Some),
             (None, None) => self.read_again(chain, file, position),
         };
+
         match selection {
             Ok(Some(selection)) => {
                 self.queue.put(chain, OpenBatch::new(selection, entries));
@@ -251,6 +257,7 @@ impl Timeline {
     ) -> Result<Option<Box<Selection>>, ReadError> {
         let Self { source, queue, readers, searcher, .. } = self;
         let selection = load(readers, searcher, &**source, file, position)?;
+
         if readers.has_decompressed(file, position) {
             // An error occurs again, and is reported, when that batch is due.
             queue.hold_next(chain, KEPT_BYTES_MAX, |file, position| {
@@ -275,8 +282,12 @@ impl Timeline {
         let outliers = self.queue.outliers(chain);
         loop {
             batch.visit_next(&*self.source, &mut visit)?;
-            let next = batch.next_time().map(|time| outliers.merge_time(time));
-            if next.is_none_or(|next| turn_ends.is_some_and(|end| (next, chain) > end)) {
+
+            let is_turn_over = match batch.next_time() {
+                Some(time) => turn_ends.is_some_and(|end| (outliers.merge_time(time), chain) > end),
+                None => true,
+            };
+            if is_turn_over {
                 self.queue.put(chain, batch);
                 return Ok(());
             }

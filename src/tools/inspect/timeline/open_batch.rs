@@ -24,6 +24,7 @@ impl OpenBatch {
         let is_one_process =
             entries.windows(2).all(|pair| pair[0].owner.instance() == pair[1].owner.instance());
         selection.locations.retain(|location| entry_of(&entries, location.index).is_some());
+
         // If a relay merged batches of one instance, keep them in order, even if the clock was set
         // back between them.
         selection.locations.sort_by_key(|location| {
@@ -57,6 +58,7 @@ impl OpenBatch {
             return Ok(());
         };
         let view = view.map_err(ReadError::from)?;
+
         let offset = header.base_offset.saturating_add(view.offset_delta.into());
         let file = source.location(entry.file).source;
         let number = location.index - entry.index;

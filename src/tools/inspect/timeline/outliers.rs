@@ -38,6 +38,7 @@ impl Outliers {
         let returns =
             starts.clone().take(SEARCHED_BATCHES_MAX).filter(|time| *time >= passed).min();
         let Some(returns) = returns else { return Self::NONE };
+
         let mut votes: Vec<i64> = starts.take(VOTING_BATCHES_MAX).collect();
         votes.sort_unstable();
         // One batch alone may as well be from the past.

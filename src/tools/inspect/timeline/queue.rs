@@ -75,11 +75,19 @@ pub(super) enum Head {
     Open(OpenBatch),
 }
 
+/// Orders the queued batches.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct QueueKey {
+    chain: BatchChain,
+    first_record: u64,
+    /// A serial number that breaks ties.
+    arrival: u64,
+}
+
 #[derive(Default)]
 pub(super) struct MergeQueue {
-    /// The batches that are still on disk. The key gives their order: the `BatchChain`, the number
-    /// of the first record, and a serial number that breaks ties.
-    ahead: BTreeMap<(BatchChain, u64, u64), QueuedBatch>,
+    /// The batches that are still on disk.
+    ahead: BTreeMap<QueueKey, QueuedBatch>,
     ahead_bytes: u64,
     arrivals: u64,
     /// The next batch of each `BatchChain`, keyed by its next timestamp in Unix nanoseconds.
@@ -117,36 +125,46 @@ impl MergeQueue {
     pub(super) fn add(&mut self, index: usize, file: &Location<'_>, batch: Candidate) {
         let Candidate { position, bytes, header, runs, oldest_ms, selection, encoded, has_key } =
             batch;
-        let order = if has_key { file.keyed_order } else { file.order };
+
         let mut entries = Vec::new();
         for run in &runs {
             for Run { index: first, count, owner } in self.fresh(run, file, &header) {
                 entries.push(Entry { file: index, position, index: first, count, owner });
             }
         }
+
         self.arrivals += 1;
-        let (chain, first_record) = match (runs.as_slice(), entries.first()) {
-            (_, None) => return,
-            ([Run { owner: Owner::Ours { instance, first_record }, .. }, rest @ ..], _)
+        if entries.is_empty() {
+            return;
+        }
+
+        let order = if has_key { file.keyed_order } else { file.order };
+        let (chain, first_record) = match runs.as_slice() {
+            [Run { owner: Owner::Ours { instance, first_record }, .. }, rest @ ..]
                 if rest.iter().all(|run| run.owner.instance() == Some(*instance)) =>
             {
                 (BatchChain::Process(*instance, order), *first_record)
             }
             _ => (BatchChain::Batch(self.arrivals), 0),
         };
+
         let starts = oldest_ms.saturating_mul(NANOS_PER_MILLI);
         let modified = file.listed.and_then(|it| it.modified?.duration_since(UNIX_EPOCH).ok());
         let stored = modified.and_then(|it| it.as_nanos().try_into().ok()).unwrap_or(i64::MAX);
+
         let selection = selection.filter(|it| self.held_bytes + it.bytes() <= HELD_BYTES_MAX);
         self.held_bytes += selection.as_ref().map_or(0, |it| it.bytes());
+        // The batch itself is needed only if its records can be had in no other way.
         let encoded = encoded.filter(|_| file.listed.is_none() && selection.is_none());
         let kept = encoded.map(|encoded| Box::new(KeptBatch { header, encoded }));
         self.kept_bytes += kept.as_ref().map_or(0, |it| it.encoded.len());
+
         self.ahead_bytes += bytes;
         let ahead =
             QueuedBatch { file: index, position, entries, selection, kept, bytes, starts, stored };
-        self.ahead.insert((chain, first_record, self.arrivals), ahead);
+        self.ahead.insert(QueueKey { chain, first_record, arrival: self.arrivals }, ahead);
         self.update_outliers(chain);
+
         // The new batch may precede the chain's current head, or show that it is an outlier.
         let time = self.times.remove(&chain);
         match time.and_then(|time| self.heads.remove(&(time, chain))) {
@@ -164,6 +182,7 @@ impl MergeQueue {
             self.outliers.remove(&chain);
             return;
         };
+
         let starts = self.ahead.range(keys_of(chain)).map(|(_, batch)| batch.starts);
         let outliers = Outliers::before(starts, first.stored, self.reached.unwrap_or(i64::MIN));
         self.outliers.insert(chain, outliers);
@@ -201,10 +220,13 @@ impl MergeQueue {
 
     fn fresh(&mut self, run: &Run, file: &Location<'_>, header: &Header) -> Vec<Run> {
         let Owner::Ours { instance, first_record } = run.owner else {
-            let name = ForeignBatchId::of(header, run.index, file.partition);
-            let is_fresh = name.is_none_or(|name| self.seen.is_fresh(name));
+            let is_fresh = match ForeignBatchId::of(header, run.index, file.partition) {
+                Some(id) => self.seen.is_fresh(id),
+                None => true,
+            };
             return if is_fresh { vec![*run] } else { Vec::new() };
         };
+
         let records = first_record..first_record.saturating_add(run.count.into());
         let fresh = self.seen.fresh(instance, records);
         let place = |number: u64| u32::try_from(number - first_record).unwrap_or(run.count);
@@ -219,30 +241,35 @@ impl MergeQueue {
     /// Removes and returns the batch to process next, as `next_turn` chooses it, and the sequence
     /// of batches that it belongs to.
     pub(super) fn take_head(&mut self) -> Option<(BatchChain, Head)> {
-        let turn = self.next_turn()?;
-        let head = self.heads.remove(&turn)?;
-        self.times.remove(&turn.1);
-        self.reached = self.reached.max(Some(turn.0));
+        let (time, chain) = self.next_turn()?;
+        let head = self.heads.remove(&(time, chain))?;
+
+        self.times.remove(&chain);
+        self.reached = self.reached.max(Some(time));
         if let Head::Open(batch) = &head {
             self.open_bytes -= batch.bytes();
         }
-        Some((turn.1, head))
+        Some((chain, head))
     }
 
     /// Returns the key in `heads` of the batch to process next, normally the one with the earliest
     /// timestamp. If the decompressed batches have reached [`OPEN_BYTES_MAX`], the earliest of
     /// those is chosen instead, to free memory.
     pub(super) fn next_turn(&self) -> Option<(i64, BatchChain)> {
-        let mut heads = self.heads.iter();
-        let is_open = |(_, head): &(_, &Head)| matches!(head, Head::Open(_));
-        let open = (self.open_bytes >= OPEN_BYTES_MAX).then(|| heads.find(is_open)).flatten();
-        open.or_else(|| self.heads.iter().next()).map(|(turn, _)| *turn)
+        if self.open_bytes >= OPEN_BYTES_MAX
+            && let Some((turn, _)) =
+                self.heads.iter().find(|(_, head)| matches!(head, Head::Open(_)))
+        {
+            return Some(*turn);
+        }
+        self.heads.keys().next().copied()
     }
 
     /// Removes and returns the first queued batch of `chain`.
     pub(super) fn take_queued(&mut self, chain: BatchChain) -> Option<QueuedBatch> {
-        let key = *self.first_of(chain)?.0;
+        let (&key, _) = self.first_of(chain)?;
         let ahead = self.ahead.remove(&key)?;
+
         self.ahead_bytes -= ahead.bytes;
         self.kept_bytes -= ahead.kept.as_ref().map_or(0, |it| it.encoded.len());
         self.held_bytes -= ahead.selection.as_ref().map_or(0, |it| it.bytes());
@@ -275,12 +302,14 @@ impl MergeQueue {
         self.heads.insert((time, chain), head);
     }
 
-    fn first_of(&self, chain: BatchChain) -> Option<(&(BatchChain, u64, u64), &QueuedBatch)> {
+    fn first_of(&self, chain: BatchChain) -> Option<(&QueueKey, &QueuedBatch)> {
         self.ahead.range(keys_of(chain)).next()
     }
 }
 
 /// Returns the keys that the batches of `chain` have in `MergeQueue::ahead`.
-fn keys_of(chain: BatchChain) -> RangeInclusive<(BatchChain, u64, u64)> {
-    (chain, 0, 0)..=(chain, u64::MAX, u64::MAX)
+fn keys_of(chain: BatchChain) -> RangeInclusive<QueueKey> {
+    let first = QueueKey { chain, first_record: 0, arrival: 0 };
+    let last = QueueKey { chain, first_record: u64::MAX, arrival: u64::MAX };
+    first..=last
 }

@@ -65,6 +65,7 @@ impl Selection {
         {
             self.origins.push(origin.0.into());
         }
+
         self.locations.push(RecordLocation {
             time: time(record.view),
             start: self.records.len() as u32,
@@ -164,6 +165,7 @@ impl Searcher {
             findings.has_omitted = true;
             return;
         }
+
         match self.examine(position, header, body, &mut findings.spans) {
             // The header has only the first timestamp, which need not be the oldest.
             Ok(Some(mut candidate)) if candidate.oldest_ms <= *times.end() => {
@@ -187,6 +189,7 @@ impl Searcher {
     ) -> Result<Option<Candidate>, SurveyError> {
         let records = survey::uncompressed(header, body, &mut self.scratch)?;
         Span::collect(header, records, spans)?;
+
         let bytes = (HEADER_BYTES + header.body_bytes()) as u64;
         let first = RecordIter::new(header, records).next().transpose()?;
         let has_key = first.is_some_and(|record| record.key.is_some());
@@ -200,6 +203,7 @@ impl Searcher {
             encoded: None,
             has_key,
         };
+
         let Some(selector) = &mut self.selector else {
             let survey = survey::walk(header, records, |_| {})?;
             return Ok(survey.oldest_ms.map(|oldest_ms| candidate(survey.runs, oldest_ms, None)));
@@ -207,6 +211,7 @@ impl Searcher {
         if !selector.may_select(records) {
             return Ok(None);
         }
+
         let (runs, selection) = select(header, records, |record| selector.selects(record))?;
         let oldest = selection.locations.iter().map(|location| location.time).min();
         let oldest_ms = oldest.map(|oldest| oldest.div_euclid(NANOS_PER_MILLI));
@@ -223,7 +228,8 @@ impl Searcher {
         let selector = &mut self.selector;
         let selects =
             |record: &WalkedRecord<'_>| selector.as_mut().is_none_or(|it| it.selects(record));
-        Ok(select(header, records, selects)?.1)
+        let (_runs, selection) = select(header, records, selects)?;
+        Ok(selection)
     }
 }
 
@@ -250,6 +256,7 @@ fn select(
 fn time(record: &RecordView<'_>) -> i64 {
     let exact = record.headers().take(TIME_HEADERS_MAX).find(|(name, _)| *name == TIME_NAME);
     let exact = exact.and_then(|(_, value)| std::str::from_utf8(value?).ok()?.parse().ok());
+
     // An application attribute may have the same name, so check it against the timestamp.
     let is_right = |exact: &i64| exact.div_euclid(NANOS_PER_MILLI) == record.timestamp_ms;
     exact.filter(is_right).unwrap_or(record.timestamp_ms.saturating_mul(NANOS_PER_MILLI))

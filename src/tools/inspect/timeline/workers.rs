@@ -41,6 +41,7 @@ impl Workers {
     pub(super) fn start(searcher: &Searcher) -> Self {
         let (jobs, queue) = mpsc::channel();
         let queue = Arc::new(Mutex::new(queue));
+
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
         let mut threads = 0;
         while threads < cores.min(THREADS_MAX) {
@@ -52,6 +53,7 @@ impl Workers {
             }
             threads += 1;
         }
+
         Self { jobs, threads, fallback: searcher.duplicate(), pending: VecDeque::new() }
     }
 
@@ -63,8 +65,9 @@ impl Workers {
     pub(super) fn submit(&mut self, turn: Turn, times: RangeInclusive<i64>) {
         let (reply, findings) = mpsc::channel();
         self.pending.push_back(Pending { file: turn.file, time: turn.time, findings });
-        if let Err(mpsc::SendError(job)) = self.jobs.send(Job { pieces: turn.pieces, times, reply })
-        {
+
+        let job = Job { pieces: turn.pieces, times, reply };
+        if let Err(mpsc::SendError(job)) = self.jobs.send(job) {
             job.run(&mut self.fallback);
         }
     }

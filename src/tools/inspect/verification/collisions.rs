@@ -40,16 +40,29 @@ pub(super) fn find<'a>(
         let next = ranges.get(ranges.partition_point(|range| range.end <= numbers.start));
         next.is_some_and(|range| range.start < numbers.end)
     };
-    let (mut digests, mut found, mut scratch) = (HashMap::new(), BTreeMap::new(), Vec::new());
     let has_repeated = |spans: &Spans| spans.iter().any(|(id, it)| is_repeated(id, it));
-    for (file, _) in files.filter(|(_, spans)| spans.map_or(!repeated.is_empty(), has_repeated)) {
+
+    let mut digests = HashMap::new();
+    let mut found = BTreeMap::new();
+    let mut scratch = Vec::new();
+    for (file, spans) in files {
+        let may_have_repeated = spans.map_or(!repeated.is_empty(), has_repeated);
+        if !may_have_repeated {
+            continue;
+        }
+
         file.walk(0, |item| {
             let Found::Batch(batch) = item else { return };
             let compare = |record: &RecordView<'_>, instance, number: u64| {
                 let is_compared = number.is_multiple_of(step)
                     && is_repeated(&instance, &(number..number.saturating_add(1)));
-                let Some(digest) = is_compared.then(|| digest(record)) else { return };
-                if *digests.entry((instance, number)).or_insert(digest) != digest {
+                if !is_compared {
+                    return;
+                }
+
+                let digest = digest(record);
+                let first_digest = *digests.entry((instance, number)).or_insert(digest);
+                if first_digest != digest {
                     found.entry(instance).or_insert_with(|| Damage {
                         path: file.source.path.clone(),
                         position: batch.position,
@@ -77,7 +90,8 @@ fn problem(instance: InstanceId, number: u64) -> String {
 fn digest(record: &RecordView<'_>) -> u64 {
     let mut hasher = DefaultHasher::new();
     (record.key, record.value).hash(&mut hasher);
-    let attributes = record.headers().filter(|(name, _)| !name.starts_with(b"logdrive."));
-    attributes.for_each(|attribute| attribute.hash(&mut hasher));
+    for attribute in record.headers().filter(|(name, _)| !name.starts_with(b"logdrive.")) {
+        attribute.hash(&mut hasher);
+    }
     hasher.finish()
 }

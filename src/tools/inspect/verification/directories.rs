@@ -130,6 +130,7 @@ impl Source for Directories<'_> {
             segment.add(position, piece, place, tally);
             position = piece.end();
         }
+
         if self.span_count + segment.span_count() > SPANS_MAX {
             segment.spans = None;
         }

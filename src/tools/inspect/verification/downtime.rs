@@ -16,6 +16,7 @@ pub(crate) fn of(receivers: &[Vec<Range<i64>>], now_ms: i64) -> Vec<Range<i64>> 
         uptimes.extend(own);
     }
     uptimes.sort_unstable_by_key(|times| times.start);
+
     let mut downtimes = Vec::new();
     let mut up_until_ms = uptimes.first().map_or(now_ms, |first| first.start);
     for times in uptimes {

@@ -56,6 +56,7 @@ impl Findings {
             mut account,
             profiles: all,
         } = judgement;
+
         let since_ms = expired_ms.unwrap_or(period.since_ms);
         downtimes.retain(|times| times.end > since_ms && times.start < period.until_ms);
         // Without a period, the verdict ends where the directories do.
@@ -65,15 +66,18 @@ impl Findings {
 
         let has_name = !pauses.is_empty()
             || name.is_none_or(|name| all.iter().any(|profile| profile.name == name));
-        let (mut profiles, mut other_names) = (Vec::new(), BTreeSet::new());
-        for (of, profile) in std::mem::take(&mut account.instances).into_iter().zip(all) {
+
+        let mut profiles = Vec::new();
+        let mut other_names = BTreeSet::new();
+        for (instance, profile) in std::mem::take(&mut account.instances).into_iter().zip(all) {
             if profile.may_be_named(name) {
-                account.instances.push(of);
+                account.instances.push(instance);
                 profiles.push(profile);
             } else {
                 other_names.insert(profile.name);
             }
         }
+
         Self {
             store,
             servers,
@@ -116,14 +120,12 @@ impl Findings {
 
     /// In a period, all runs may have been idle.
     fn has_data(&self) -> bool {
-        match self.period.is_all_time() {
-            true => self.account.batches > 0,
-            false => {
-                !self.account.instances.is_empty()
-                    || !self.pauses.is_empty()
-                    || self.account.foreign_batches > 0
-            }
+        if self.period.is_all_time() {
+            return self.account.batches > 0;
         }
+        !self.account.instances.is_empty()
+            || !self.pauses.is_empty()
+            || self.account.foreign_batches > 0
     }
 
     pub(crate) fn silent(&self) -> u64 {

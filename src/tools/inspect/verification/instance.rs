@@ -77,10 +77,11 @@ impl InstanceTally {
     pub(super) fn add_end(&mut self, end: &End, relevance: Relevance, grid: &Grid) {
         // Only the instance's own process is sure to have its name and host.
         let is_own = end.kind == EndKind::Exact || end.time_ms.is_some();
-        if self.name.is_empty() || is_own && !end.name.is_empty() {
+        if self.name.is_empty() || (is_own && !end.name.is_empty()) {
             self.name.clone_from(&end.name);
             self.host.clone_from(&end.host);
         }
+
         self.note_mention(statements::time_of(end));
         self.relevance = self.relevance.max(relevance);
         self.statements.add(end, grid);
@@ -107,6 +108,7 @@ impl InstanceTally {
         if span.interval_ms < grid.period.since_ms {
             self.place_before(last, grid.period);
         }
+
         let records = first.records.max(self.first_number(grid.period))..end;
         let batches = u64::from(!records.is_empty() && !span.is_continued);
         self.dates.add(span.interval_ms, Dated { first, end: last, batches }, grid);
@@ -147,9 +149,10 @@ impl InstanceTally {
     fn place_before(&mut self, dated: Count, period: Period) {
         let latest_ms = dated.time_ms.saturating_add(TOLERANCE_MS);
         let later = self.dates.sum(|start_ms| start_ms >= period.since_ms);
-        let is_plausible = self.statements.start(period).is_none_or(|it| it.time_ms <= latest_ms)
-            && later.is_none_or(|later| dated.records <= later.first.records);
-        if is_plausible {
+        let fits_statements =
+            self.statements.start(period).is_none_or(|it| it.time_ms <= latest_ms);
+        let precedes_later = later.is_none_or(|later| dated.records <= later.first.records);
+        if fits_statements && precedes_later {
             self.dated_start = self.dated_start.max(Some(dated));
             self.received.forget_below(dated.records);
         }
@@ -198,7 +201,7 @@ impl InstanceTally {
 
     /// From now on, records can fill gaps but cannot create new ones.
     pub(super) fn freeze(&mut self) {
-        self.frozen_end = Some(self.found_end().max(self.stated_end()));
+        self.frozen_end = Some(self.known_end());
     }
 
     fn unless_frozen(&self, end: u64) -> u64 {
@@ -231,6 +234,11 @@ impl InstanceTally {
         self.statements.records.max(self.expected_end().unwrap_or(0))
     }
 
+    /// Returns the number after the last record that was found or stated.
+    fn known_end(&self) -> u64 {
+        self.found_end().max(self.stated_end())
+    }
+
     /// Returns how many record numbers the instance should have used, or `None` if the caller did
     /// not say how many records it logged.
     ///
@@ -252,10 +260,12 @@ impl InstanceTally {
     fn numbers(&self, period: Period) -> Range<u64> {
         let first = self.first_number(period);
         let after = self.statements.first_after(period);
-        let mut end = after.map_or(self.found_end().max(self.stated_end()), |after| after.records);
+        let mut end = after.map_or(self.known_end(), |after| after.records);
+
         let dated = self.dates.sum(|start_ms| start_ms <= period.until_ms).map(|it| it.end);
         let within = dated.max(self.statements.last_within(period));
         let certain = first.max(within.map_or(0, |within| within.records));
+
         if self.uses_timestamps()
             && let Some(later) = self.received.first_from(certain)
         {
@@ -279,15 +289,15 @@ impl InstanceTally {
     fn is_past(&self, scope: &Scope<'_>) -> bool {
         let period = scope.period;
         // The instance under which a sidecar counts lost files goes on after each of its ends.
-        let end = self.found_end().max(self.stated_end());
-        if self.statements.final_count_before(period) >= Some(end) {
+        if self.statements.final_count_before(period) >= Some(self.known_end()) {
             return self.statements.heard_ms < Some(period.since_ms);
         }
-        !self.was_alive(scope)
-            && !self.statements.is_open_since(scope.remembered_ms, period)
-            && self.mentioned_ms < Some(period.since_ms)
-            && self.expected.is_none()
-            && !period.is_all_time()
+
+        let may_have_run =
+            self.was_alive(scope) || self.statements.is_open_since(scope.remembered_ms, period);
+        let is_mentioned = self.mentioned_ms >= Some(period.since_ms);
+        let is_asked_for = self.expected.is_some() || period.is_all_time();
+        !may_have_run && !is_mentioned && !is_asked_for
     }
 
     /// Returns whether its next watermark was not yet overdue at the start of the period.
@@ -338,17 +348,18 @@ impl InstanceTally {
         profile.complete_until_ms = self.complete_until_ms(&profile, absent.first(), period);
 
         let counts = [account.batches, account.lost, account.missing, profile.unchecked];
+        let has_records = counts.iter().any(|count| *count > 0);
         let has_findings = !profile.refused.is_empty() || profile.lost_earlier > 0;
-        let is_listed = counts != [0; 4] || is_present || has_findings || self.expected.is_some();
+        let is_listed = has_records || is_present || has_findings || self.expected.is_some();
         is_listed.then_some((account, profile))
     }
 
     /// Notes in `profile` whether it is silent. Returns whether it may have run in the period.
     fn judge_silence(&self, profile: &mut Profile, scope: &Scope<'_>) -> bool {
         let period = scope.period;
-        let is_silent = profile.ending != Ending::Known
-            && profile.heard_ms <= Some(period.until_ms)
-            || self.statements.has_damage(period);
+        let is_heard_later = profile.heard_ms > Some(period.until_ms);
+        let has_open_tail = profile.ending != Ending::Known && !is_heard_later;
+        let is_silent = has_open_tail || self.statements.has_damage(period);
         if period.is_all_time() {
             profile.is_silent = is_silent;
             return is_silent;
@@ -359,9 +370,9 @@ impl InstanceTally {
         profile.has_unknown_tail = is_silent && !scope.has_watermarks;
         profile.is_still_silent =
             is_silent && !was_alive && self.statements.is_open_since(scope.remembered_ms, period);
-        profile.heard_ms >= Some(period.since_ms)
-            || is_silent && was_alive
-            || profile.is_still_silent
+
+        let is_heard_since_start = profile.heard_ms >= Some(period.since_ms);
+        is_heard_since_start || (is_silent && was_alive) || profile.is_still_silent
     }
 
     /// Returns [`Profile::complete_until_ms`], given the first records that are lost or missing.
@@ -403,6 +414,7 @@ impl InstanceTally {
             let is_early = |gap: &&Range<u64>| self.time_before(gap.start, scope.period) < time_ms;
             return absent.iter().take_while(is_early).cloned().collect();
         }
+
         if absent.is_empty() {
             return Vec::new();
         }
@@ -445,8 +457,7 @@ impl InstanceTally {
 
     fn ending(&self, account: &InstanceAccount, period: Period) -> Ending {
         // A process that was restored from a snapshot can go on after its copy has ended.
-        let has_gone_on =
-            Some(self.found_end().max(self.stated_end())) > self.statements.final_count();
+        let has_gone_on = Some(self.known_end()) > self.statements.final_count();
         match self.statements.kind {
             Some(EndKind::Damaged)
                 if period.is_all_time() || self.statements.has_damage(period) =>

@@ -88,6 +88,7 @@ impl Losses {
     ) {
         let mut totals = Vec::from_iter(self.totals.values());
         totals.sort_by_key(|total| total.end);
+
         for LostTotal { cause, total, end, .. } in totals {
             let listed = self.listed.get(cause).map_or(0, |listed| listed.coverage().unique);
             let unlisted = ranges::take_oldest(gaps, total.saturating_sub(listed), *end);

@@ -41,6 +41,7 @@ impl Pauses {
                 pauses.push(Pause { since_ms, until_ms, name, host: end.host.clone() });
             }
         }
+
         pauses.sort_unstable();
         pauses
     }

@@ -51,6 +51,7 @@ impl SegmentCheck {
             // The file may have been replaced.
             self.next_offset = 0;
         }
+
         match piece {
             Piece::Batch { header, bytes, .. } => {
                 self.add_batch(position, header, &bytes[HEADER_BYTES..], place, tally);
@@ -79,6 +80,7 @@ impl SegmentCheck {
     ) {
         self.newest_ms = self.newest_ms.max(header.max_timestamp);
         self.last_ms = header.base_timestamp;
+
         let positions = position..position + (HEADER_BYTES + header.body_bytes()) as u64;
         if header.base_offset < self.next_offset {
             let problem = format!("offset {} comes after {}", header.base_offset, self.next_offset);
@@ -86,6 +88,7 @@ impl SegmentCheck {
         }
         self.next_offset =
             header.base_offset.saturating_add(i64::from(header.last_offset_delta) + 1);
+
         if let Err(error) = tally.add_batch(header, body, place) {
             self.add_damage(positions, error.to_string());
         } else if let Some(spans) = &mut self.spans {
@@ -94,6 +97,7 @@ impl SegmentCheck {
                 *known = known.start.min(span.records.start)..known.end.max(span.records.end);
             }
         }
+
         for dated in self.damaged.iter_mut().rev().take_while(|it| it.before_ms.is_none()) {
             dated.before_ms = Some(self.newest_ms);
         }

@@ -22,11 +22,13 @@ pub(crate) fn line(findings: &Findings) -> Option<String> {
         Verdict::Unknown => "UNKNOWN: records may be missing; ",
         Verdict::Lost => "",
         Verdict::Incomplete => {
-            let (missing, damaged) = (account.missing(), account.damaged.len());
+            let missing = account.missing();
+            let damaged = account.damaged.len();
             parts.push(format!("{missing} records missing, {damaged} places damaged"));
             "NOT complete: "
         }
     };
+
     if findings.beyond() > 0 {
         parts.push(format!("{} more than expected", counted(findings.beyond(), "record")));
     }
@@ -36,6 +38,7 @@ pub(crate) fn line(findings: &Findings) -> Option<String> {
         (0, refused) => parts.push(format!("{} REFUSED", records_were(refused))),
         (lost, refused) => parts.push(format!("{} LOST and {refused} REFUSED", records_were(lost))),
     }
+
     if let Some((_, problem)) = findings.unreachable().next() {
         let names = Vec::from_iter(findings.unreachable().map(|(name, _)| name));
         parts.push(format!("cannot read {} ({problem})", names.join(", ")));
@@ -53,6 +56,7 @@ pub(crate) fn line(findings: &Findings) -> Option<String> {
     if findings.unchecked() > 0 {
         parts.push(format!("{} cannot be checked", counted(findings.unchecked(), "absent record")));
     }
+
     Some(format!("{prefix}{}", parts.join("; ")))
 }
 
@@ -86,6 +90,7 @@ fn complete(findings: &Findings) -> String {
         [only] => format!("; {}", downtime(only)),
         several => format!("; all receivers were down {} times", several.len()),
     };
+
     if !findings.period.is_all_time() {
         let until = UtcMillis(findings.period.until_ms);
         format!("complete up to {until}: {}{limit}", scope(findings))
@@ -105,6 +110,7 @@ fn complete_in_kafka(findings: &Findings) -> String {
     let from_ms = findings.expired_ms.filter(|time_ms| *time_ms < findings.period.until_ms);
     let from = from_ms.map(|time_ms| format!(" from {}", UtcMillis(time_ms)));
     let from = from.unwrap_or_default();
+
     if findings.period.is_all_time() {
         return format!("complete{from}: no gaps {scope}");
     }
@@ -125,10 +131,12 @@ fn silence(findings: &Findings) -> String {
     if !findings.store.has_watermarks() {
         return unknown_tails(silent);
     }
+
     let all = findings.account.instances.len() as u64;
     if findings.period.is_all_time() {
         return format!("the end of {silent} of {} is unknown", counted(all, "instance"));
     }
+
     let profiles = findings.instances().filter(|(_, profile)| profile.is_silent);
     let when = match profiles.filter_map(|(_, profile)| profile.heard_ms).min().map(UtcMillis) {
         Some(time) if silent == 1 => format!(" at {time}"),

@@ -58,6 +58,7 @@ impl Tally {
         for (instance, records) in expected {
             instances.entry(*instance).or_default().expected = Some(*records);
         }
+
         Self {
             grid,
             totals: Series::default(),
@@ -98,13 +99,16 @@ impl Tally {
     pub(super) fn forget_unlisted(&mut self, account: &Account) {
         let mut unlisted = Vec::new();
         for (instance, of) in &self.instances {
-            let listed = account.instances.binary_search_by_key(instance, |it| it.instance);
+            let is_listed =
+                account.instances.binary_search_by_key(instance, |it| it.instance).is_ok();
             let is_recent = of.active_ms() >= Some(self.grid.period.since_ms);
-            if listed.is_err() && !(is_recent && self.grid.moves_until()) {
+            let may_be_listed_later = is_recent && self.grid.moves_until();
+            if !is_listed && !may_be_listed_later {
                 unlisted.push((!of.has_ended(), of.active_ms(), *instance));
             }
         }
 
+        // Those that have ended are forgotten first, and among them the least recently active.
         unlisted.sort_unstable();
         for (_, _, instance) in unlisted.iter().rev().skip(UNLISTED_MAX) {
             self.instances.remove(instance);
@@ -117,9 +121,10 @@ impl Tally {
     }
 
     fn instance(&mut self, instance: InstanceId) -> Option<&mut InstanceTally> {
-        match self.is_frozen {
-            true => self.instances.get_mut(&instance).map(Box::as_mut),
-            false => Some(self.instances.entry(instance).or_default()),
+        if self.is_frozen {
+            self.instances.get_mut(&instance).map(Box::as_mut)
+        } else {
+            Some(self.instances.entry(instance).or_default())
         }
     }
 
@@ -162,15 +167,21 @@ impl Tally {
                 totals.records += of.add_span(span, place.stored_ms, &self.grid);
             }
         }
+
         if foreign_records > 0 && !self.is_frozen {
             totals.records += foreign_records;
             totals.foreign_batches = 1;
-            let id = ForeignBatchId::of(header, 0, place.partition);
-            match id.is_none_or(|id| self.foreign.is_fresh(id)) {
-                true => totals.foreign_records = foreign_records,
-                false => totals.foreign_duplicates = 1,
+            let is_fresh = match ForeignBatchId::of(header, 0, place.partition) {
+                Some(id) => self.foreign.is_fresh(id),
+                None => true,
+            };
+            if is_fresh {
+                totals.foreign_records = foreign_records;
+            } else {
+                totals.foreign_duplicates = 1;
             }
         }
+
         if totals.records > 0 || !self.is_frozen {
             self.totals.add(header.max_timestamp, totals, &self.grid);
         }
@@ -222,6 +233,7 @@ impl Tally {
             }
             self.name_after(loss.instance, reporter);
         }
+
         if let Some(lost) = survey::lost_total(report)
             && let Some(of) = self.instance(lost.instance)
         {
@@ -232,9 +244,12 @@ impl Tally {
 
     /// Adds the total that `report` states, if any. It has this `number` in `reporter`.
     fn add_refusals(&mut self, report: &RecordView<'_>, reporter: InstanceId, number: u64) {
+        if self.is_frozen {
+            return;
+        }
         let header = report.headers().find(|(name, _)| *name == refused::HEADER_NAME.as_bytes());
-        let refused = header.and_then(|(_, value)| Refused::parse(value?));
-        let Some(refused) = refused.filter(|_| !self.is_frozen) else { return };
+        let Some(refused) = header.and_then(|(_, value)| Refused::parse(value?)) else { return };
+
         self.instances.entry(reporter).or_default().refusal_reports.insert(number);
         let instance = refused.instance;
         let of = self.instances.entry(instance).or_default();
@@ -274,6 +289,7 @@ impl Tally {
         let mut profiles = Vec::new();
         let mut instances = Vec::from_iter(&self.instances);
         instances.sort_unstable_by_key(|(instance, _)| **instance);
+
         for (instance, of) in instances {
             account.records = account.records.saturating_sub(of.refusal_reports.len() as u64);
             if let Some((of, profile)) = of.judge(*instance, scope) {

@@ -13,6 +13,7 @@
 //! verdict for a period unknown. The period is shortened instead where these gaps are certain: in a
 //! compacted topic, and if the period has no start.
 
+use std::io;
 use std::ops::Range;
 use std::time::Duration;
 
@@ -27,7 +28,6 @@ use crate::tools::inspect::verification::tally::Tally;
 use crate::tools::inspect::verification::{
     CLOCK_LEAD_MS_MAX, Judgement, MARGIN_MS, Period, SILENCE_MS_MAX, Scope, downtime,
 };
-use std::io;
 
 /// A search that nothing else limits ends after this much without a missing record.
 const SEARCH_BYTES_MAX: u64 = 1 << 30;
@@ -146,7 +146,7 @@ impl<'a> Verifier<'a> {
     fn can_advance_to(&self, period: Period) -> bool {
         let Some(last) = self.wanted else { return false };
         let Motion { moves_since, moves_until } = self.request.motion;
-        let follows = |old_ms, new_ms, moves| new_ms == old_ms || moves && new_ms > old_ms;
+        let follows = |old_ms, new_ms, moves| new_ms == old_ms || (moves && new_ms > old_ms);
         follows(last.since_ms, period.since_ms, moves_since)
             && follows(last.until_ms, period.until_ms, moves_until)
     }
@@ -168,6 +168,7 @@ impl<'a> Verifier<'a> {
             grid.period.since_ms = since_ms.max(self.expired.before_ms.unwrap_or(since_ms));
         }
         self.tally = Tally::new(grid, self.request.expected);
+
         let last_ms = if grid.moves_until() { i64::MAX } else { period.until_ms };
         let expired_ms = self.expired.before_ms.unwrap_or(i64::MIN);
         let has_ends_ms = expired_ms.saturating_add(RETENTION_LEAD_MS_MAX);
@@ -225,6 +226,7 @@ impl<'a> Verifier<'a> {
         let later_bytes_max = if self.status.store.has_watermarks() { 0 } else { LATER_BYTES };
         let mut bytes = 0;
         let mut later_bytes = 0;
+
         self.extent.has_stopped = false;
         while !self.extent.has_stopped
             && let Some(step) = self.source.read(&mut self.tally)?
@@ -257,9 +259,12 @@ impl<'a> Verifier<'a> {
             absent_before = absent;
 
             // Only a later record shows that an older client was still running.
-            let needs_later = absent > 0
-                || judgement.named(name).any(|(_, it)| it.is_silent && !it.has_watermarks);
-            if judgement.named(name).any(|(_, profile)| self.needs_earlier(profile)) {
+            let has_silent_older =
+                judgement.named(name).any(|(_, it)| it.is_silent && !it.has_watermarks);
+            let needs_later = absent > 0 || has_silent_older;
+            let needs_earlier =
+                judgement.named(name).any(|(_, profile)| self.needs_earlier(profile));
+            if needs_earlier {
                 self.extent.margin_ms = self.extent.margin_ms.saturating_mul(2);
                 self.source.list(self.extent.start_ms())?;
                 self.extent.searched_bytes += self.scan(watch)?;
@@ -287,7 +292,7 @@ impl<'a> Verifier<'a> {
         let may_search = self.extent.searched_bytes < SEARCH_BYTES_MAX;
         match self.status.store {
             Store::Directories => was_logged_earlier,
-            Store::Receivers { .. } => was_logged_earlier || is_dated_earlier && may_search,
+            Store::Receivers { .. } => was_logged_earlier || (is_dated_earlier && may_search),
             Store::Kafka { .. } => (was_logged_earlier || is_dated_earlier) && may_search,
         }
     }
