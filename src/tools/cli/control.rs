@@ -112,6 +112,7 @@ impl Application {
         if roots.is_empty() {
             roots = self.ring_roots(false);
         }
+
         let mut all = BTreeMap::new();
         for root in roots {
             let dir = root.join(&self.name);
@@ -119,7 +120,9 @@ impl Application {
             match active {
                 Err(error) if error.kind() == io::ErrorKind::NotFound => {}
                 Err(error) => return Err(failure("read", &dir, &error)),
-                Ok(active) => _ = all.insert(root, active),
+                Ok(active) => {
+                    all.insert(root, active);
+                }
             }
         }
         Ok(all)
@@ -134,11 +137,14 @@ impl Application {
             file::create_private_directory(&root).map_err(|it| failure("write", &root, &it))?;
             roots.insert(root);
         }
+
         // One user's broken directory must not keep the change from the others.
-        let failures = Vec::from_iter(roots.iter().filter_map(|root| {
-            let error = rewrite(root, &self.name, keys, requests).err()?;
-            Some(failure("write", &root.join(&self.name), &error))
-        }));
+        let mut failures = Vec::new();
+        for root in &roots {
+            if let Err(error) = rewrite(root, &self.name, keys, requests) {
+                failures.push(failure("write", &root.join(&self.name), &error));
+            }
+        }
         if failures.is_empty() { Ok(()) } else { Err(failures.join("; ")) }
     }
 
@@ -158,6 +164,7 @@ impl Application {
             if is_last {
                 return responses;
             }
+
             let waited = uptime::now() - start;
             let is_open = |response: &Response| match response.answer {
                 Answer::Confirmed => false,
@@ -167,6 +174,7 @@ impl Application {
                 Answer::Refused(_) | Answer::Missing => response.follows_control,
             };
             let is_done = !responses.iter().any(is_open) && (expected.is_final)(&responses);
+
             // The last round finds the children that were forked before their parent had the
             // change.
             is_last = is_done || waited >= ANSWER_TIMEOUT;
@@ -203,10 +211,12 @@ impl Application {
                 responses.push(Response::new(Some(filter.pid), answer, None));
             }
         }
+
         for process in running {
-            let answer = match process.has_published {
-                false => idle_answer(self.filters.iter().find(|it| is_same(&process, it))),
-                true => answer(&process, expected),
+            let answer = if process.has_published {
+                answer(&process, expected)
+            } else {
+                idle_answer(self.filters.iter().find(|it| is_same(&process, it)))
             };
             responses.push(Response::new(process.pid, answer, process.control));
         }
@@ -237,9 +247,10 @@ impl Application {
 
     /// Returns the line that says that no process was found.
     pub(crate) fn absence(&self) -> &'static str {
-        match self.dirs.is_empty() && file::effective_user() != 0 {
-            true => "no running process of this user has this name; for another user's, use sudo",
-            false => "no running process has this name; see `logdrive top`",
+        if self.dirs.is_empty() && file::effective_user() != 0 {
+            "no running process of this user has this name; for another user's, use sudo"
+        } else {
+            "no running process has this name; see `logdrive top`"
         }
     }
 }
@@ -279,17 +290,20 @@ fn answer(process: &Process, expected: &Expectation<'_>) -> Answer {
 }
 
 fn active_requests(dir: &Path, owner: u32) -> io::Result<Vec<Request>> {
-    let (mut requests, now) = (control::read(&dir.join(CONTROL_FILE), owner)?, uptime::now());
+    let mut requests = control::read(&dir.join(CONTROL_FILE), owner)?;
+    let now = uptime::now();
     requests.retain(|request| request.is_active(now));
     Ok(requests)
 }
 
 fn rewrite(root: &Path, name: &str, keys: &[&str], added: &[Request]) -> io::Result<()> {
     let directory = Directory::open(root)?.subdirectory(name)?;
-    let (owner, user) = (directory.owner()?, file::effective_user());
+    let owner = directory.owner()?;
+    let user = file::effective_user();
     if user != 0 && ![user, 0].contains(&owner) {
         return Err(io::Error::other(format!("it belongs to user {owner}; run as that user")));
     }
+
     // Concurrent commands must not lose each other's requests.
     let deadline = uptime::now() + ANSWER_TIMEOUT;
     while !directory.try_lock() {
@@ -298,11 +312,13 @@ fn rewrite(root: &Path, name: &str, keys: &[&str], added: &[Request]) -> io::Res
         }
         std::thread::sleep(POLL_INTERVAL);
     }
+
     // A damaged file is replaced.
     let author = if user == 0 { owner } else { user };
     let mut requests = active_requests(&root.join(name), author).unwrap_or_default();
     requests.retain(|request| !keys.contains(&request.key.as_str()));
     requests.extend_from_slice(added);
+
     if requests.is_empty() {
         return directory.remove(CONTROL_FILE);
     }

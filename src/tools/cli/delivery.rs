@@ -57,8 +57,10 @@ pub(crate) struct Delivery {
     is_terminal: bool,
     accepted: u64,
     stopped: u64,
-    /// The number of acknowledged batches at the last check, and when that number last changed.
-    answered: (u64, Moment),
+    /// The number of acknowledged batches at the last check.
+    answered: u64,
+    /// When that number last changed.
+    answered_at: Moment,
     has_given_up: bool,
     stall_warned_at: Option<Moment>,
     has_warned_of_page: bool,
@@ -88,7 +90,8 @@ impl Delivery {
             is_terminal,
             accepted: 0,
             stopped: 0,
-            answered: (0, now),
+            answered: 0,
+            answered_at: now,
             has_given_up: false,
             stall_warned_at: None,
             has_warned_of_page: false,
@@ -126,6 +129,7 @@ impl Delivery {
                 self.count_stopped();
                 return Err(Code::DeadlineExceeded);
             }
+
             match log(&self.client) {
                 Ok(()) => break,
                 // The destination is slower than the input, or the client's threads have not
@@ -141,6 +145,7 @@ impl Delivery {
                 Err(refused) => return Err(refused),
             }
         }
+
         self.accepted += 1;
         if self.accepted.is_multiple_of(RECORDS_PER_CHECK) {
             self.show();
@@ -179,11 +184,13 @@ impl Delivery {
         let answers =
             self.client.all_telemetry().into_iter().flat_map(|it| it.read().sender.answers);
         let answered = answers.map(|(_, count)| count).sum();
+
         let now = self.clock.moment();
-        if answered != self.answered.0 {
-            self.answered = (answered, now);
+        if answered != self.answered {
+            self.answered = answered;
+            self.answered_at = now;
         }
-        now.since(waiting_since.max(self.answered.1))
+        now.since(waiting_since.max(self.answered_at))
     }
 
     /// Warns about the cause of a wait that has no deadline.
@@ -194,6 +201,7 @@ impl Delivery {
         if is_limited || !is_due || self.stalled_for(waiting_since) < STALL {
             return;
         }
+
         if let Some(cause) = self.client.obstacles() {
             self.stall_warned_at = Some(now);
             self.warn(&format!(
@@ -229,11 +237,16 @@ impl Delivery {
     /// `AFTER_STOP` in total rather than per record, because thousands of records may have been
     /// read already and each log call may block for a second.
     fn is_over(&mut self) -> bool {
-        if !self.is_stopping() || self.has_given_up {
-            return self.has_given_up;
+        if self.has_given_up {
+            return true;
         }
+        if !self.is_stopping() {
+            return false;
+        }
+
         let now = self.clock.moment();
-        now.since(*self.stopping_since.get_or_insert(now)) >= AFTER_STOP
+        let since = *self.stopping_since.get_or_insert(now);
+        now.since(since) >= AFTER_STOP
     }
 
     /// Updates the progress line, at most once per [`SHOW_INTERVAL`].
@@ -243,10 +256,12 @@ impl Delivery {
             return;
         }
         self.shown_at = now;
+
         self.warn_of_page();
         if self.is_pipe_closed() {
             self.give_up();
         }
+
         if !self.is_terminal {
             return;
         }
@@ -254,6 +269,7 @@ impl Delivery {
         let seconds = now.since(self.start).as_secs_f64();
         let delivered = stats.sender.delivered + stats.sender.adopted_delivered;
         let connected = stats.sender.receivers.iter().filter(|one| one.is_connected).count();
+
         let mut err = io::stderr().lock();
         // A closed terminal must not stop the delivery.
         let _gone = write!(
@@ -276,12 +292,14 @@ impl Delivery {
             if self.is_stopping() || is_late || self.is_overdue(waiting_since) {
                 break;
             }
+
             let flushed = self.client.flush(POLL).is_ok();
             let stats = self.client.stats();
             let adopted = stats.sender.adoption_done && stats.sender.adopted_slots == 0;
             if flushed && adopted && stats.sender.stored == 0 {
                 break;
             }
+
             if flushed {
                 std::thread::sleep(POLL);
             }
@@ -299,10 +317,12 @@ impl Delivery {
             // A closed terminal must not stop the delivery.
             let _gone = write!(io::stderr().lock(), "\r\x1b[K");
         }
+
         let is_delivered = self.client.stats().sender.stored == 0;
         let closed = self.client.clone();
         // The statistics below report any records that remain in the spool.
         let _stored = closed.close(if is_delivered { CLOSE_DEADLINE } else { POLL });
+
         // Read the statistics after closing, because closing may add loss reports, which are
         // records too.
         let mut stats = self.client.stats();
@@ -312,6 +332,7 @@ impl Delivery {
             stats.sender.damaged += accepted.saturating_sub(stats.accepted);
         }
         stats.accepted = accepted;
+
         // These calls were retried, so nothing was refused.
         stats.refused.retain(|(reason, _)| !RETRIED_REASONS.contains(reason));
         if self.stopped > 0 {

@@ -100,6 +100,7 @@ impl Finder {
             let erased = erased(&|slot| slot.ring_root() == ring);
             return Self { places: vec![Place::on_host(ring)], spool_roots, erased };
         }
+
         let mut finder = Self::on_host();
         if let Some(name) = name {
             // The service may have a ring directory of its own.
@@ -125,7 +126,13 @@ impl Finder {
     /// Returns every directory that is searched, each once.
     pub(crate) fn roots(&self) -> Vec<&PathBuf> {
         let mut seen = BTreeSet::new();
-        self.ring_roots().chain(&self.spool_roots).filter(|root| seen.insert(*root)).collect()
+        let mut roots = Vec::new();
+        for root in self.ring_roots().chain(&self.spool_roots) {
+            if seen.insert(root) {
+                roots.push(root);
+            }
+        }
+        roots
     }
 
     /// Returns the slots, sorted by name and instance. Directories that cannot be listed are
@@ -136,6 +143,7 @@ impl Finder {
         let by_spools = self.spool_roots.iter().map(|root| slots::find(root));
         let mut slots = Vec::from_iter(by_rings.chain(by_spools).flatten().flatten());
         slots.extend(self.erased.iter().map(|erased| erased.slot.clone()));
+
         slots.sort_by(|a, b| (&a.name, a.instance).cmp(&(&b.name, b.instance)));
         slots.dedup_by_key(|slot| slot.instance);
         slots
@@ -200,9 +208,9 @@ pub(crate) fn may_belong_to(name: &str, service: &str) -> bool {
 pub(crate) fn slots_in(dir: &Path) -> Result<Vec<FoundSlot>, Box<dyn Error>> {
     let slots_found = slots::find(dir).map_err(|error| format!("{}: {error}", dir.display()))?;
     let dir = std::path::absolute(dir)?;
-    match slots::root_above(&dir).filter(|_root| slots_found.is_empty()) {
-        Some(root) => Err(inside_root(&dir, root).into()),
-        None => Ok(slots_found),
+    match slots::root_above(&dir) {
+        Some(root) if slots_found.is_empty() => Err(inside_root(&dir, root).into()),
+        Some(_) | None => Ok(slots_found),
     }
 }
 
@@ -237,6 +245,7 @@ fn places_of_all_users() -> Vec<Place> {
     let of_units = entries(Path::new(RUNTIME)).into_iter().map(|unit| unit.join(RUNTIME_RINGS));
     let of_units = of_units.filter(|dir| dir.symlink_metadata().is_ok_and(|it| it.is_dir()));
     let mut places = Vec::from_iter(of_units.map(Place::on_host));
+
     let processes = entries(Path::new(PROCESSES)).into_iter().filter(|path| is_number(path));
     let mut seen = BTreeSet::new();
     for root in [PathBuf::from("/")].into_iter().chain(processes.map(|path| path.join("root"))) {

@@ -1,9 +1,8 @@
 //! Tells the user of `logdrive cat` which records are absent from its output.
 //!
-//! `cat` names the gaps of the selected clients and times, and the exit code stays 0. Records that
-//! retention has deleted do not count as a gap, and those of the last five seconds may still be in
-//! flight. With `--topic` or `--since`, confirming a gap takes a second pass. `cat` omits that for
-//! over 256 MiB, and says so.
+//! Records that retention has deleted are no gap, and neither are those that may still be in flight
+//! ([`IN_FLIGHT_MS`]). If the search has skipped batches, confirming a gap takes a second pass of
+//! at most [`CONFIRMED_BYTES_MAX`].
 
 use std::collections::{BTreeMap, HashMap};
 use std::error::Error;
@@ -68,6 +67,7 @@ impl<'a> GapReport<'a> {
         if self.has_given_up {
             return Ok(());
         }
+
         let times = timeline.times().clone();
         let gaps = self.new_gaps(timeline, &times)?;
         let is_partial = match self.stored {
@@ -75,6 +75,7 @@ impl<'a> GapReport<'a> {
             // The consumer has ruled out the times of which it may lack records.
             Stored::Topics(_) | Stored::Receivers(_) => false,
         };
+
         if is_partial && gaps.as_ref().is_none_or(|gaps| !gaps.is_empty()) {
             // The records may be in batches that the search has skipped.
             self.read_and_check(&times, CONFIRMED_BYTES_MAX)?;
@@ -100,6 +101,7 @@ impl<'a> GapReport<'a> {
             self.print(None);
             return Ok(());
         }
+
         while timeline.read(|_, _| Ok::<_, Box<dyn Error>>(()))? {}
         let gaps = self.new_gaps(&mut timeline, times)?;
         self.print(gaps);
@@ -114,6 +116,7 @@ impl<'a> GapReport<'a> {
         let Some(mut gaps) = timeline.numbers().gaps(self.stored.dirs(), times)? else {
             return Ok(None);
         };
+
         let now_ms = (Clock::start().wall_nanos() / 1_000_000).cast_signed();
         let recent = timeline.listed_ms() - IN_FLIGHT_MS..now_ms + IN_FLIGHT_MS;
         let is_recent = |time_ms: i64| recent.contains(&time_ms);
@@ -143,11 +146,13 @@ impl<'a> GapReport<'a> {
         if gaps.is_empty() {
             return;
         }
+
         self.mark_reported(&gaps);
         let mut totals = BTreeMap::<String, Total>::new();
         for gap in &gaps {
             totals.entry(owner(gap)).or_default().add(gap);
         }
+
         for (owner, total) in totals.iter().take(LINES_MAX) {
             stdio::remark(format_args!("logdrive: {}", total.describe(owner)));
         }
@@ -155,6 +160,7 @@ impl<'a> GapReport<'a> {
             let others = counted((totals.len() - LINES_MAX) as u64, "other client");
             stdio::remark(format_args!("logdrive: there are also gaps in the records of {others}"));
         }
+
         let elsewhere = match self.stored {
             Stored::Directories(_) => {
                 "with another receiver; run `logdrive verify` with the directories of all receivers"

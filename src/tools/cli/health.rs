@@ -41,10 +41,13 @@ pub(crate) fn exited(slot: &FoundSlot, count: u64, root: Option<&Path>) -> Optio
         "loss reports".to_owned()
     } else if slot.unreadable_arena_bytes.is_some() {
         "rings that this version cannot read".to_owned()
-    } else {
-        let lost = advice::lost_rings(&[slot]).filter(|_| slot.has_lost_rings())?;
+    } else if slot.has_lost_rings() {
+        let lost = advice::lost_rings(&[slot])?;
         return Some(Problem::new(ProblemKind::Exited, lost));
+    } else {
+        return None;
     };
+
     let advice = advice::to_deliver(&advice::drain(root, &slot.name));
     Some(Problem::new(
         ProblemKind::Exited,

@@ -79,6 +79,7 @@ fn read_one(input: Input, sender: &SyncSender<Chunk>, is_stopping: &AtomicBool) 
         Ok(source) => source,
         Err(error) => return sender.send(Chunk::End(Some(error))).is_ok(),
     };
+
     // Relaxed: the flag publishes no other data.
     while !is_stopping.load(Ordering::Relaxed) {
         let mut bytes = vec![0; CHUNK_BYTES];

@@ -32,7 +32,11 @@ impl FoundFilter {
 
     /// Makes the process read its control file at its next call from `lowest` on.
     pub(crate) fn lower(&mut self, lowest: Threshold) {
-        self.page.take_if(|page| page.lower(self.address, lowest.number()).is_err());
+        if let Some(page) = &mut self.page
+            && page.lower(self.address, lowest.number()).is_err()
+        {
+            self.page = None;
+        }
     }
 }
 
@@ -55,15 +59,18 @@ fn filters_of(process: &Path, roots: &[(Address, &PathBuf)]) -> Vec<FoundFilter>
     let maps = String::from_utf8_lossy(&maps);
     // Each copy of the library in the process has its own page.
     let prefix = format!("/memfd:{FILE_PREFIX}");
+
     let mut found = Vec::new();
     for line in maps.lines() {
         let Some(name) = line.find(&prefix).map(|at| &line[at..]) else { continue };
         let Some(pid) = own_pid(process) else { break };
+
         // A daemon may have closed the descriptor. Only root can open a mapping.
         let mapping = process.join("map_files").join(line.split(' ').next().unwrap_or_default());
         let descriptors = fs::read_dir(process.join("fd")).into_iter().flatten().flatten();
         let mut links = descriptors.map(|entry| entry.path()).chain([mapping]);
         let file = links.find_map(|link| open_if_named(&link, name));
+
         for (address, root) in roots {
             let page =
                 file.as_ref().and_then(|file| ForeignPage::read(file.try_clone().ok()?).ok());
@@ -85,6 +92,7 @@ fn open_if_named(link: &Path, name: &str) -> Option<File> {
     if !is_meant(link) {
         return None;
     }
+
     // The process may replace the descriptor meanwhile. So the file is first opened without any
     // effect, and written only if it then still has that name.
     let path_only = OpenOptions::new().read(true).custom_flags(PATH_ONLY).open(link).ok()?;

@@ -96,11 +96,13 @@ pub fn main() -> ExitCode {
             return ExitCode::from(2);
         }
     };
+
     // On a usage error clap prints it with a hint and exits with 2.
     let parsed = Arguments::try_parse_from(&arguments).unwrap_or_else(|mut error| {
         option_file::hide_value(&mut error, &given, &arguments);
         usage::with_tip(error, &arguments).exit()
     });
+
     let outcome = match parsed.command {
         Command::Receive(arguments) => receive::run(arguments),
         Command::Ship(arguments) => ship::run(&arguments),
@@ -118,6 +120,7 @@ pub fn main() -> ExitCode {
         Command::Completion(arguments) => manual::complete(&arguments, Arguments::command()),
         Command::Man(arguments) => manual::print(&arguments, Arguments::command()),
     };
+
     match outcome {
         Ok(Outcome::Good) => ExitCode::SUCCESS,
         Ok(Outcome::Bad) => ExitCode::from(1),

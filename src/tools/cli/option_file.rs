@@ -22,9 +22,11 @@ pub(crate) fn read_into(mut arguments: Vec<OsString>) -> Result<Vec<OsString>, S
         return Ok(arguments);
     }
     let Some(path) = path_in(&arguments) else { return Ok(arguments) };
+
     let path = Path::new(&path);
     let table: Table =
         file::deserialize(path, |_, _| String::new()).map_err(|error| error.to_string())?;
+
     let mut options = Vec::new();
     for (name, value) in table {
         // As an argument of its own, a value could be quoted as an unexpected one.
@@ -39,6 +41,7 @@ pub(crate) fn read_into(mut arguments: Vec<OsString>) -> Result<Vec<OsString>, S
             }
         }
     }
+
     arguments.splice(2..2, options);
     Ok(arguments)
 }

@@ -41,6 +41,7 @@ pub(crate) fn of(source: ByteStream, name: &str) -> io::Result<ByteStream> {
     if let Some(Kind::Gzip) = kind {
         (kind, source) = detect(Box::new(MultiGzDecoder::new(source)))?;
     }
+
     match kind {
         None | Some(Kind::Utf8) => Ok(source),
         Some(Kind::Utf16(encoding)) => {
@@ -73,6 +74,7 @@ fn detect(mut source: ByteStream) -> io::Result<(Option<Kind>, ByteStream)> {
             Err(error) => return Err(error),
         }
     }
+
     let found = SIGNATURES.iter().find(|(mark, _)| head == *mark);
     if let Some((_, Kind::Utf8 | Kind::Utf16(_))) = found {
         head.clear();
@@ -95,6 +97,7 @@ impl Read for Utf16 {
             if count > 0 || out.is_empty() {
                 return Ok(count);
             }
+
             let Some(decoder) = &mut self.decoder else { return Ok(0) };
             let mut piece = vec![0; CHUNK_BYTES];
             let count = self.source.read(&mut piece)?;

@@ -105,6 +105,7 @@ impl<W: Write> Printer<W> {
             self.omitted.add(&record.view, origin);
             return Ok(());
         }
+
         let Some(tail) = &mut self.tail else {
             return self.style.write(&mut self.out, record, origin);
         };
@@ -134,6 +135,7 @@ impl OmittedReports {
             self.others += 1;
             return;
         }
+
         let from = origin.map(|origin| {
             format!(" of {} on {}", line::plain(origin.name()), line::plain(origin.host()))
         });
@@ -168,6 +170,7 @@ impl Style {
                 write!(out, "{} ", line::plain(part))?;
             }
         }
+
         match self.format {
             Format::Text if self.is_terminal => write_escaped_text(out, &record.view.message()),
             Format::Text => {
@@ -218,7 +221,9 @@ fn log_line(out: &mut String, record: &RecordView<'_>) {
     let severity = places[0].and_then(|place| record.headers().nth(place)?.1);
     let attributes = record.headers().enumerate().filter(|(at, _)| !places.contains(&Some(*at)));
     let attributes = attributes.map(|(_, attribute)| attribute);
-    let (time, text) = (UtcMillis(record.timestamp_ms), record.message());
+    let time = UtcMillis(record.timestamp_ms);
+    let text = record.message();
+
     line::append(out, time, severity, &text, attributes);
     out.push('\n');
 }

@@ -106,12 +106,19 @@ impl Ended {
     }
 }
 
+/// An instance's statistics file.
+struct OpenStats {
+    /// The client's name.
+    name: String,
+    root: RootId,
+    reader: StatsFileReader,
+}
+
 /// Scans for processes, and keeps state between scans.
 pub(crate) struct Processes {
     dirs: Vec<PathBuf>,
-    /// The client name, ring directory and statistics file of each instance. The files stay open,
-    /// so that the final statistics can be read after they are deleted.
-    readers: HashMap<InstanceId, (String, RootId, StatsFileReader)>,
+    /// The files stay open, so that the final statistics can be read after they are deleted.
+    readers: HashMap<InstanceId, OpenStats>,
     /// The ring directories that the last scan searched, or in which it found a process.
     pub roots: BTreeMap<RootId, PathBuf>,
     /// For each spool whose process publishes no statistics: the backlog that was read from the
@@ -126,12 +133,11 @@ pub(crate) struct Processes {
 impl Processes {
     /// Scans `dirs`, or the default directories if it is empty.
     pub(crate) fn new(dirs: &[PathBuf]) -> Self {
-        let (readers, spools) = (HashMap::new(), HashMap::new());
         Self {
             dirs: dirs.to_owned(),
-            readers,
+            readers: HashMap::new(),
             roots: BTreeMap::new(),
-            spools,
+            spools: HashMap::new(),
             health_checks: HashMap::new(),
             clock: Clock::start(),
         }
@@ -143,11 +149,14 @@ impl Processes {
             if self.dirs.is_empty() { Finder::on_host() } else { Finder::in_dirs(&self.dirs) };
         self.roots =
             finder.ring_roots().filter_map(|root| Some((root_id(root)?, root.clone()))).collect();
+
         let slots = finder.slots();
         let processes: Vec<Process> = slots.iter().map(|slot| self.process(slot)).collect();
+
         let listed: BTreeSet<InstanceId> = processes.iter().map(|one| one.instance).collect();
         self.spools.retain(|instance, _| listed.contains(instance));
         self.health_checks.retain(|instance, _| listed.contains(instance));
+
         // A slot without statistics is hidden if its process publishes others. It is a second
         // client, or a spool adopted from an older version.
         let speaks = |one: &Process| one.state == State::Running && one.has_published;
@@ -163,7 +172,8 @@ impl Processes {
         let (waiting, read_at) =
             self.spools.entry(slot.instance).or_insert_with(|| (waiting_in(slot), now));
         if now.since(*read_at) >= SPOOL_INTERVAL {
-            (*waiting, *read_at) = (waiting_in(slot), now);
+            *waiting = waiting_in(slot);
+            *read_at = now;
         }
         *waiting
     }
@@ -171,10 +181,10 @@ impl Processes {
     /// Returns the final statistics of the processes whose statistics file was deleted, and stops
     /// tracking them. If `root` is given, only processes in that ring directory are considered.
     pub(crate) fn take_gone(&mut self, root: Option<RootId>) -> Vec<Ended> {
-        let gone = self.readers.extract_if(|_, (_, id, reader)| {
-            root.is_none_or(|root| root == *id) && reader.is_removed()
+        let gone = self.readers.extract_if(|_, stats| {
+            root.is_none_or(|root| root == stats.root) && stats.reader.is_removed()
         });
-        gone.map(|(instance, (name, _, reader))| Ended::read(instance, &name, &reader)).collect()
+        gone.map(|(instance, stats)| Ended::read(instance, &stats.name, &stats.reader)).collect()
     }
 
     /// Returns the latest statistics of the processes that an earlier scan found but that are
@@ -183,7 +193,9 @@ impl Processes {
     pub(crate) fn exiting(&self, listed: &[Process]) -> Vec<Ended> {
         let listed: BTreeSet<InstanceId> = listed.iter().map(|one| one.instance).collect();
         let exiting = self.readers.iter().filter(|(instance, _)| !listed.contains(instance));
-        exiting.map(|(instance, (name, _, reader))| Ended::read(*instance, name, reader)).collect()
+        exiting
+            .map(|(instance, stats)| Ended::read(*instance, &stats.name, &stats.reader))
+            .collect()
     }
 
     /// Reads the statistics file of `slot`, and keeps it open.
@@ -194,11 +206,12 @@ impl Processes {
             && let Some(id) = root_id(root)
         {
             self.roots.entry(id).or_insert_with(|| root.to_owned());
-            self.readers.insert(slot.instance, (slot.name.clone(), id, reader));
+            self.readers
+                .insert(slot.instance, OpenStats { name: slot.name.clone(), root: id, reader });
         }
 
         let known = self.readers.get(&slot.instance);
-        known.map(|(.., reader)| Published::read(reader)).unwrap_or_default()
+        known.map(|stats| Published::read(&stats.reader)).unwrap_or_default()
     }
 
     fn process(&mut self, slot: &FoundSlot) -> Process {
@@ -282,6 +295,7 @@ impl Processes {
             };
             self.health_checks.entry(instance).or_default().assess(&observed, self.clock.moment())
         });
+
         let age_ms = (Clock::start().wall_nanos() / 1_000_000).saturating_sub(published.written_ms);
         health::silent(age_ms).into_iter().chain(problems).collect()
     }
@@ -336,11 +350,13 @@ pub(crate) fn temporary_changes<'a>(
 
 /// Fails if a `--dir` cannot be listed, which would otherwise look like an idle host.
 pub(crate) fn check_dirs(dirs: &[PathBuf]) -> Result<(), String> {
-    dirs.iter().try_for_each(|dir| {
-        fs::read_dir(dir).map(drop).map_err(|error| {
-            format!("cannot read --dir {}: {error}; pass a ring.dir or spool.dir", dir.display())
-        })
-    })
+    for dir in dirs {
+        if let Err(error) = fs::read_dir(dir) {
+            let dir = dir.display();
+            return Err(format!("cannot read --dir {dir}: {error}; pass a ring.dir or spool.dir"));
+        }
+    }
+    Ok(())
 }
 
 fn owner(process: &Process) -> (String, Option<u32>) {

@@ -33,8 +33,10 @@ impl Progress {
             return;
         }
         self.shown_at = now;
-        let (read, all) = bytes();
-        let (read, all) = (read / MEGABYTE, all / MEGABYTE);
+
+        let (read_bytes, all_bytes) = bytes();
+        let read = read_bytes / MEGABYTE;
+        let all = all_bytes / MEGABYTE;
         // A closed terminal must not stop the command.
         let _gone = write!(io::stderr().lock(), "\r{read} of {all} MB read\x1b[K");
     }

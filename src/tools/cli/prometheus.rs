@@ -103,7 +103,7 @@ const LARGEST_GAUGES: &[Metric<Figures>] = &[
     Metric {
         name: "spool_in_memory",
         help: "Whether the spool has fallen back to memory after a disk error.",
-        value: |it| it.spool_memory_mode.into(),
+        value: |it| f64::from(it.spool_memory_mode),
     },
     Metric {
         name: "arena_used_ratio",
@@ -304,19 +304,22 @@ fn add_problems(page: &mut Page, series: &[Problems<'_>]) {
     for (label, problems) in series {
         kinds.extend(ProblemKind::ALL.map(|kind| Sample {
             labels: label.iter().copied().chain([("kind", kind.name())]).collect(),
-            value: problems.iter().any(|problem| problem.kind == kind).into(),
+            value: f64::from(problems.iter().any(|problem| problem.kind == kind)),
         }));
+
         for queue in problems.iter().filter_map(|problem| problem.queue.as_ref()) {
             let partition = queue.partition.map(|number| number.to_string()).unwrap_or_default();
             let longest =
                 queues.entry((*label, &queue.topic, partition, &queue.cause)).or_default();
             *longest = queue.blocked_for.as_secs().max(*longest);
         }
+
         page.problems.extend(problems.iter().map(|problem| match label {
             None | Some((_, "")) => (problem.kind, problem.sentence()),
             Some((_, name)) => (problem.kind, format!("{name}: {}", problem.sentence())),
         }));
     }
+
     page.add("problem", Gauge, "Whether there is a problem of this kind.", kinds);
     let queues = queues.iter().map(|((label, topic, partition, cause), seconds)| {
         let queue = [("topic", topic.as_str()), ("partition", partition), ("cause", cause)];
@@ -351,11 +354,13 @@ fn add_answers(page: &mut Page, series: &[Series<'_>]) {
             let labels = vec![one.label, ("le", bound)];
             samples.push(("_bucket", Sample { labels, value: batches }));
         }
+
         let seconds = one.counted().map(|of| of.answers_ms as f64).sum::<f64>() / 1e3;
         for (part, value) in [("_sum", seconds), ("_count", batches)] {
             samples.push((part, Sample { labels: vec![one.label], value }));
         }
     }
+
     let help = "Time from sending a batch to its acknowledgement.";
     page.add_parts("acknowledgement_seconds", Kind::Histogram, help, samples);
 }
@@ -389,9 +394,10 @@ fn add_conditions(page: &mut Page, series: &[Series<'_>]) {
         }
         samples.extend(is_up.into_iter().map(|(address, is_up)| Sample {
             labels: vec![one.label, ("address", address)],
-            value: is_up.into(),
+            value: f64::from(is_up),
         }));
     }
+
     let help = "0 while the receiver cannot be reached or refuses all records, else 1.";
     page.add("receiver_up", Gauge, help, samples);
 }
@@ -399,17 +405,21 @@ fn add_conditions(page: &mut Page, series: &[Series<'_>]) {
 /// Returns the metrics of a receiver that stores in `dir`.
 pub(crate) fn of_receiver(status: &Status, dir: &Path) -> Page {
     let stats = &status.stats;
-    let mut page = status.sender.as_ref().map_or_else(Page::default, |health| {
-        let stats = Figures::of(health);
-        of_senders(&[Series::of_client(("destination", ""), &stats, health)])
-    });
+    let mut page = match &status.sender {
+        Some(health) => {
+            let figures = Figures::of(health);
+            of_senders(&[Series::of_client(("destination", ""), &figures, health)])
+        }
+        None => Page::default(),
+    };
     add_problems(&mut page, &[(None, &Vec::from_iter(&status.problems))]);
     page.unready_causes.extend(status.unready_cause.clone());
+
     let mut add = |name, kind, help, value: u64| {
         page.add(name, kind, help, [Sample { labels: Vec::new(), value: value as f64 }]);
     };
     let is_ready = status.unready_cause.is_none();
-    add("ready", Gauge, "Whether the receiver can take records.", is_ready.into());
+    add("ready", Gauge, "Whether the receiver can take records.", u64::from(is_ready));
     add("received_records_total", Counter, "Records stored.", stats.records);
     add("received_batches_total", Counter, "Batches stored.", stats.batches);
     add("received_bytes_total", Counter, "Bytes stored.", stats.bytes);
@@ -418,6 +428,7 @@ pub(crate) fn of_receiver(status: &Status, dir: &Path) -> Page {
     add("connections_open", Gauge, "Open connections.", stats.connections_open);
     add("storage_errors_total", Counter, "Failed disk writes.", stats.storage_errors);
     add("deleted_bytes_total", Counter, "Bytes deleted by retention.", stats.deleted_bytes);
+
     // The disk metrics are omitted if the file system cannot be queried.
     if let Ok(disk) = FileSystem::of(dir) {
         add("disk_free_bytes", Gauge, "Free disk space.", disk.free_bytes);
@@ -440,11 +451,13 @@ pub(crate) fn of_receiver(status: &Status, dir: &Path) -> Page {
         let help = "Batches left with their producers because the next hop took no records.";
         add("forward_deferred_total", Counter, help, status.deferred);
     }
+
     let refused = Refusal::ALL.iter().map(|reason| Sample {
         labels: vec![("reason", reason.name())],
         value: stats.refused_for(*reason) as f64,
     });
     page.add("refused_total", Counter, "Batches and connections refused.", refused);
+
     let ages = status.silences.iter().map(|(topic, silence)| Sample {
         labels: vec![("topic", topic)],
         value: silence.as_secs_f64(),

@@ -114,6 +114,7 @@ pub(crate) fn write(
         }),
         Owner::Foreign => None,
     };
+
     let severity = view.headers().find(|(name, _)| *name == SEVERITY_NAME);
     let record = Record {
         topic: &file.partition.topic,
@@ -148,14 +149,15 @@ fn attributes<'a>(record: &RecordView<'a>) -> Vec<Attribute<'a>> {
         STYLE_HEADER,
     ];
     let attributes = headers.map(|(_, it)| it).filter(|(name, _)| !special.contains(name));
+
     let mut names = UniqueNames::default();
-    attributes
-        .map(|(name, value)| {
-            let mut name = String::from_utf8_lossy(name);
-            if let Some(number) = names.number(name.as_bytes()) {
-                name = format!("{name}_{number}").into();
-            }
-            (name, value.map(Bytes::new))
-        })
-        .collect()
+    let mut unique = Vec::new();
+    for (name, value) in attributes {
+        let mut name = String::from_utf8_lossy(name);
+        if let Some(number) = names.number(name.as_bytes()) {
+            name = format!("{name}_{number}").into();
+        }
+        unique.push((name, value.map(Bytes::new)));
+    }
+    unique
 }

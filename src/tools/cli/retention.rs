@@ -27,6 +27,7 @@ impl RetentionLog {
                  use a size such as 200GiB, or omit it for no limit"
             ));
         }
+
         let age = options.keep.map(|age| format!("older than {} (--keep)", spell(age)));
         let size = options
             .keep_bytes
@@ -40,7 +41,8 @@ impl RetentionLog {
 
     /// Logs the deletions since the last call, given the total since startup.
     pub(crate) fn update(&mut self, deleted_bytes: u64) {
-        let bytes = deleted_bytes - std::mem::replace(&mut self.deleted_bytes, deleted_bytes);
+        let bytes = deleted_bytes - self.deleted_bytes;
+        self.deleted_bytes = deleted_bytes;
         if bytes > 0 {
             service::info(&format!("retention: deleted {bytes} bytes of segments {}", self.limits));
         }
@@ -49,8 +51,11 @@ impl RetentionLog {
 
 /// Warns if `text`, which was parsed as `age`, was probably meant as days or months.
 pub(crate) fn warn_if_ambiguous(text: &str, age: Duration) {
+    if age.is_zero() {
+        return;
+    }
+
     let (meaning, fix) = match (text.parse::<u64>(), text.trim().strip_suffix('M')) {
-        _ if age.is_zero() => return,
         (Ok(count), _) => (counted(count, "second"), format!("{count}s, or {count}d for days")),
         (_, Some(count)) => {
             (spell(age), format!("{count}m, or days for months, such as 180d for six"))

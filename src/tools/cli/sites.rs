@@ -36,11 +36,14 @@ impl Site {
     /// Returns the text that identifies the call site: `file:line` if it is known, otherwise the
     /// logger's name, otherwise a placeholder.
     pub(crate) fn place(&self) -> String {
-        match (self.file.is_empty(), self.logger.is_empty()) {
-            (false, _) => format!("{}:{}", self.file, self.line),
-            (true, false) => self.logger.clone(),
-            (true, true) if self.format.is_empty() => "(other)".to_owned(),
-            (true, true) => "-".to_owned(),
+        if !self.file.is_empty() {
+            format!("{}:{}", self.file, self.line)
+        } else if !self.logger.is_empty() {
+            self.logger.clone()
+        } else if self.format.is_empty() {
+            "(other)".to_owned()
+        } else {
+            "-".to_owned()
         }
     }
 }
@@ -58,6 +61,7 @@ pub(crate) fn merge<'a>(sites: impl Iterator<Item = &'a Site>) -> Vec<Site> {
         sum.rate += site.rate;
         sum.suppressed_rate += site.suppressed_rate;
     }
+
     let mut sites = Vec::from_iter(merged.into_values());
     sites.sort_by_key(|site| Reverse(site.bytes));
     sites.sort_by(|one, other| other.calls_per_second().total_cmp(&one.calls_per_second()));
@@ -67,25 +71,25 @@ pub(crate) fn merge<'a>(sites: impl Iterator<Item = &'a Site>) -> Vec<Site> {
 /// A header and a line for each of the first `limit` sites, with control characters escaped.
 pub(crate) fn table(sites: &[Site], suppressed: u64, limit: usize) -> Vec<String> {
     let rows = sites.iter().take(limit).map(|site| {
-        let [rate, suppressed, records, bytes] = [
-            site.calls_per_second(),
-            site.suppressed as f64,
-            site.records as f64,
-            site.bytes as f64,
+        let logger = if site.logger.is_empty() { "-" } else { &site.logger };
+        // Without a file, the place would repeat the logger.
+        let is_only_logger = site.file.is_empty() && !site.logger.is_empty();
+        let place = if is_only_logger { "-".to_owned() } else { site.place() };
+        [
+            units::count(site.calls_per_second()),
+            units::count(site.records as f64),
+            units::count(site.suppressed as f64),
+            units::count(site.bytes as f64),
+            line::plain(logger.as_bytes()),
+            line::plain(place.as_bytes()),
+            line::plain(site.format.as_bytes()),
         ]
-        .map(units::count);
-        let (logger, place) = match (site.logger.is_empty(), site.file.is_empty()) {
-            (true, _) => ("-", site.place()),
-            (false, true) => (site.logger.as_str(), "-".to_owned()),
-            (false, false) => (site.logger.as_str(), site.place()),
-        };
-        let [logger, place, format] =
-            [logger, &place, &site.format].map(|it| line::plain(it.as_bytes()));
-        [rate, records, suppressed, bytes, logger, place, format]
     });
+
     let header = ["CALLS/s", "RECORDS", "SUPPRESSED", "BYTES", "LOGGER", "SITE", "FORMAT"]
         .map(str::to_owned);
     let rows = Vec::from_iter([header].into_iter().chain(rows));
+
     let [logger_width, place_width] =
         [4, 5].map(|at| rows.iter().map(|row| row[at].chars().count()).max().unwrap_or(0));
     let lines = rows.iter().map(|[rate, records, suppressed, bytes, logger, place, format]| {

@@ -185,6 +185,7 @@ impl Summary {
                 let _infallible = write!(text, "; {failure}");
             }
         }
+
         if self.stored > 0 {
             let _infallible = write!(text, "; {} waiting", counted(self.stored, "record"));
             text.push_str(&self.backlog_cause());
@@ -230,20 +231,22 @@ impl Summary {
 
     /// Explains from the connection states why records remain in the spool.
     fn backlog_cause(&self) -> String {
+        if self.receivers.is_empty() && self.credentials_failure.is_empty() {
+            return "; no address was found for the receivers".to_owned();
+        }
+
         let away = self.receivers.iter().filter(|receiver| !receiver.is_connected);
         let away: Vec<_> = away.map(reason).collect();
-        if self.receivers.is_empty() && self.credentials_failure.is_empty() {
-            "; no address was found for the receivers".to_owned()
-        } else if away.is_empty() {
-            let refusing = self.receivers.iter().filter(|one| !one.last_failure.is_empty());
-            let refusing: Vec<_> = refusing.map(reason).collect();
-            if refusing.is_empty() {
-                String::new()
-            } else {
-                format!("; rejected by {}", refusing.join(", "))
-            }
+        if !away.is_empty() {
+            return format!("; not connected: {}", away.join(", "));
+        }
+
+        let refusing = self.receivers.iter().filter(|one| !one.last_failure.is_empty());
+        let refusing: Vec<_> = refusing.map(reason).collect();
+        if refusing.is_empty() {
+            String::new()
         } else {
-            format!("; not connected: {}", away.join(", "))
+            format!("; rejected by {}", refusing.join(", "))
         }
     }
 

@@ -97,6 +97,7 @@ impl Target {
             config.set("url", &format!("{place}?name={}", defaults.name))?;
         }
         config.set("url", &self.to)?;
+
         if let Some(dir) = spool {
             let absolute = std::path::absolute(dir)?;
             let text = absolute.to_str();
@@ -108,9 +109,13 @@ impl Target {
                 .ok_or_else(|| format!("--set {}: expected NAME=VALUE", quoting::pair(pair)))?;
             config.set(name, value)?;
         }
+
         // Validate now, so that conflicting options are reported before any file is opened.
-        let place = config.settings()?.local.place;
-        place.filter(|place| place.number().is_some()).map_or(Ok(()), |stream| stream.probe())?;
+        if let Some(place) = config.settings()?.local.place
+            && place.number().is_some()
+        {
+            place.probe()?;
+        }
         prepare(&mut config)?;
         Ok(config)
     }

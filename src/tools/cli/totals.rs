@@ -64,11 +64,15 @@ impl Totals {
             self.collect(&directory)?;
             Ok(directory)
         });
+
+        // The processes that are gone count even if the directory cannot be used.
         let before = self.revision;
-        take_gone().into_iter().for_each(|ended| self.add(ended));
-        collected.and_then(
-            |directory| if self.revision == before { Ok(()) } else { directory.save(self) },
-        )
+        for ended in take_gone() {
+            self.add(ended);
+        }
+
+        let directory = collected?;
+        if self.revision == before { Ok(()) } else { directory.save(self) }
     }
 
     fn collect(&mut self, directory: &Directory) -> io::Result<()> {
@@ -77,16 +81,21 @@ impl Totals {
         if stored_revision >= self.revision {
             *self = stored;
         }
+
         let files: Vec<_> = waiting(&path_of(&directory.handle)).collect();
         for (path, instance, name) in &files {
             if let Ok(reader) = StatsFileReader::open_path(path) {
                 self.add(Ended::read(*instance, name, &reader));
             }
         }
+
         let saved = if self.revision == stored_revision { Ok(()) } else { directory.save(self) };
         // Remove the files even after an error, or they would count both here and as live
         // processes.
-        files.iter().try_for_each(|(path, ..)| remove_if_exists(path)).and(saved)
+        for (path, ..) in &files {
+            remove_if_exists(path)?;
+        }
+        saved
     }
 
     /// Adds the counters of an exited process, unless they were added before. This does not save
@@ -141,16 +150,19 @@ struct Directory {
 impl Directory {
     fn lock(root: &Path, creates: bool) -> io::Result<Self> {
         let root = open_private(root, File::options().read(true))?;
-        let (path, owner) = (path_of(&root).join(ENDED_DIR), root.metadata()?.uid());
+        let path = path_of(&root).join(ENDED_DIR);
+        let owner = root.metadata()?.uid();
         let is_new = creates && fs::symlink_metadata(&path).is_err();
         if is_new {
             DirBuilder::new().mode(0o700).create(&path)?;
         }
+
         let handle = open_private(&path, File::options().read(true))?;
         if is_new && fs::read_dir(path_of(&handle))?.next().is_none() {
             // Only root can change the owner. Other users collect only their own processes anyway.
             let _ = fchown(&handle, Some(owner), None);
         }
+
         for _ in 0..LOCK_ATTEMPTS {
             if handle.try_lock().is_ok() {
                 return Ok(Self { owner: handle.metadata()?.uid(), handle });

@@ -10,9 +10,14 @@ pub(crate) fn count(value: f64) -> String {
     if value < 9_999.5 {
         return format!("{value:.0}");
     }
+
     let (size, unit) = STEPS.into_iter().find(|(size, _)| value >= *size).unwrap_or((1.0, ""));
     let value = value / size;
-    let decimals = if value < 9.995 { 2 } else { usize::from(value < 99.95) };
+    let decimals = match value {
+        ..9.995 => 2,
+        ..99.95 => 1,
+        _ => 0,
+    };
     format!("{value:.decimals$}{unit}")
 }
 

@@ -16,6 +16,7 @@ pub(crate) fn explain(dirs: &[PathBuf], topic: Option<&str>) -> Outcome {
     for dir in dirs {
         let shown = dir.display();
         let topics = layout::partitions(dir).unwrap_or_default();
+
         if let Some(whole) = receiver_dir(dir) {
             outcome = Outcome::Bad;
             stdio::remark(format_args!(
@@ -27,7 +28,9 @@ pub(crate) fn explain(dirs: &[PathBuf], topic: Option<&str>) -> Outcome {
             stdio::remark(format_args!(
                 "logdrive: {shown} is a spool: inspect it with `logdrive spool {shown}`"
             ));
-        } else if let Some(topic) = topic.filter(|_| !topics.is_empty()) {
+        } else if let Some(topic) = topic
+            && !topics.is_empty()
+        {
             let mut topics: Vec<_> = topics.into_iter().map(|partition| partition.topic).collect();
             topics.dedup();
             let topics = topics.join(", ");
@@ -55,5 +58,5 @@ fn receiver_dir(dir: &Path) -> Option<PathBuf> {
     let dir = std::path::absolute(dir).ok()?;
     TopicPartition::parse(dir.file_name()?.to_str()?)?;
     let has_segments = layout::segments(&dir).is_ok_and(|segments| !segments.is_empty());
-    dir.parent().filter(|_| has_segments).map(Path::to_owned)
+    if has_segments { dir.parent().map(Path::to_owned) } else { None }
 }

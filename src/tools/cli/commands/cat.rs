@@ -1,5 +1,6 @@
 //! `logdrive cat`: prints the records of receivers or of Kafka topics, without duplicates.
 
+use std::collections::BTreeSet;
 use std::error::Error;
 use std::fs::File;
 use std::io;
@@ -28,7 +29,6 @@ use crate::tools::inspect::records::CataloguedRecord;
 use crate::tools::inspect::timeline::{Selector, Timeline};
 use crate::tools::inspect::{records, snapshot};
 use crate::tools::stdio;
-use std::collections::BTreeSet;
 
 const NANOS_PER_MILLI: u64 = 1_000_000;
 const MINUTE_MS: i64 = 60_000;
@@ -129,10 +129,12 @@ pub(crate) fn run(arguments: &Arguments) -> Result<Outcome, Box<dyn Error>> {
         }
         Stored::Topics(_) | Stored::Receivers(_) => {}
     }
+
     let shows_all = io::stdout().is_terminal() || arguments.filter.searches_whole_record();
     let format = arguments.format.unwrap_or(if shows_all { Format::Line } else { Format::Text });
     let out = BufWriter::with_capacity(1 << 20, io::stdout().lock());
     let mut printer = Printer::new(out, format, arguments.origin);
+
     let now_ms = (Clock::start().wall_nanos() / NANOS_PER_MILLI).cast_signed();
     let printed = match arguments.order {
         Order::Time => print_by_time(arguments, stored, now_ms, &mut printer),
@@ -146,6 +148,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<Outcome, Box<dyn Error>> {
         Err(error) if is_broken_pipe(&*error) => return Ok(Outcome::Good),
         printed => printed?,
     };
+
     if damaged == 0 {
         return Ok(Outcome::Good);
     }
@@ -179,7 +182,9 @@ fn advise_if_empty(arguments: &Arguments, stored: &Stored<'_>, printer: &Printer
             arguments.filter.advice()
         }
     };
-    if let Some(advice) = advice.filter(|_| !printer.has_records()) {
+    if let Some(advice) = advice
+        && !printer.has_records()
+    {
         stdio::remark(format_args!("logdrive: no stored record matches; {advice}"));
     }
 }
@@ -208,6 +213,7 @@ fn print_by_time(
         Some(count) => print_last(arguments, stored, &times, now_ms, count, printer)?,
         None => print_stored(arguments, stored, &times, printer)?,
     };
+
     let mut gaps = arguments.gap_report(stored)?;
     let mut reported = 0;
     let mut reported_unreachable = Vec::new();
@@ -222,6 +228,7 @@ fn print_by_time(
         if timeline.take_skipped() {
             report_skipped();
         }
+
         let unreachable = timeline.source().unreachable();
         if !unreachable.is_empty() && !arguments.follow {
             return Err(unreachable.join("; ").into());
@@ -230,6 +237,7 @@ fn print_by_time(
             stdio::remark(format_args!("logdrive: {text}; still trying"));
         }
         reported_unreachable = unreachable;
+
         if timeline.source().has_stopped_early() {
             report_early_stop();
         }
@@ -240,6 +248,7 @@ fn print_by_time(
             gaps.check(&mut timeline)?;
         }
         interval += 1;
+
         if !arguments.follow {
             return Ok(damaged);
         }
@@ -268,15 +277,14 @@ fn print_last(
         let mut timeline = print_stored(arguments, stored, &(start..=*times.end()), printer)?;
         // A record from the future belongs before those that its process logged next, and they may
         // be older than `start`.
-        if printer
-            .held_until(last_write_ms(arguments, stored, now_ms)?.saturating_add(AHEAD_MS_MAX))
-            == count
-        {
+        let latest_ms = last_write_ms(arguments, stored, now_ms)?.saturating_add(AHEAD_MS_MAX);
+        if printer.held_until(latest_ms) == count {
             // Older records may still arrive.
             timeline.restrict_to(times.clone());
             return Ok(timeline);
         }
     }
+
     printer.hold_last(count);
     print_stored(arguments, stored, times, printer)
 }
@@ -290,6 +298,7 @@ fn last_write_ms(
     if let Stored::Topics(_) | Stored::Receivers(_) = stored {
         return Ok(now_ms);
     }
+
     let files = snapshot::take(stored.dirs(), arguments.topic.as_deref())?;
     let latest = files.iter().filter(|file| file.bytes > 0).filter_map(|file| file.modified).max();
     let latest = latest.and_then(|at| at.duration_since(UNIX_EPOCH).ok()).unwrap_or_default();
@@ -305,6 +314,7 @@ fn print_stored(
 ) -> Result<Timeline, Box<dyn Error>> {
     let selector = arguments.filter.matcher()?.map(|it| Box::new(it) as Box<dyn Selector>);
     let wanted = if arguments.follow { *times.start()..=i64::MAX } else { times.clone() };
+
     let mut timeline = match stored {
         Stored::Directories(dirs) => {
             Timeline::of(dirs, arguments.topic.as_deref(), *times.start(), selector)?
@@ -321,6 +331,7 @@ fn print_stored(
         }
     };
     timeline.restrict_to(times.clone());
+
     let mut progress = Progress::start(is_stdout_a_file());
     while print_next(&mut timeline, times, printer)? {
         progress.show(|| timeline.progress());
@@ -372,11 +383,13 @@ fn print_by_process(
 ) -> Result<u64, Box<dyn Error>> {
     let files = snapshot::take(stored.dirs(), arguments.topic.as_deref())?;
     let (catalogue, mut has_skipped) = Catalogue::of_snapshot(&files)?;
+
     let times = arguments.filter.times(now_ms);
     let mut matcher = arguments.filter.matcher()?;
     if let Some(count) = arguments.lines {
         printer.hold_last(count);
     }
+
     let print = |record: &CataloguedRecord<'_>, origin: Option<Origin<'_>>| {
         if times.contains(&record.view.timestamp_ms)
             && matcher.as_mut().is_none_or(|matcher| matcher.matches(&record.view, origin))
@@ -385,8 +398,10 @@ fn print_by_process(
         }
         Ok::<_, Box<dyn Error>>(())
     };
+
     has_skipped |= records::for_each_stored(&catalogue, |index| files[index].open(), print)?;
     printer.flush()?;
+
     if has_skipped {
         report_skipped();
     }

@@ -40,23 +40,31 @@ pub(crate) fn run(arguments: &Arguments) -> Result<Outcome, Box<dyn Error>> {
         stdio::print(&format!("{}\n", application.absence()))?;
         return Ok(Outcome::Bad);
     }
+
     let from = uptime::now();
     let request =
         Request { key: DUMP.to_owned(), from, until: from + VALIDITY, value: "all".to_owned() };
     application.replace(&[DUMP], std::slice::from_ref(&request))?;
+
     let responses = application.await_responses(&Expectation {
         lowest: None,
         is_confirmed: &|_, applied| applied.contains(&request.id().as_str()),
         is_final: &|_| true,
     });
     application.replace(&[DUMP], &[])?;
-    let (mut has_shipped, mut has_failed) = (false, false);
+
+    let mut has_shipped = false;
+    let mut has_failed = false;
     for response in &responses {
         let outcome = judge(response);
         has_shipped |= outcome.is_ok() && response.answer == Answer::Confirmed;
         has_failed |= outcome.is_err();
+
         let pid = response.pid.map_or("?".to_owned(), |pid| pid.to_string());
-        let text = line::plain(outcome.map_or_else(|reason| reason, str::to_owned).as_bytes());
+        let text = match outcome {
+            Ok(text) => line::plain(text.as_bytes()),
+            Err(reason) => line::plain(reason.as_bytes()),
+        };
         stdio::print(&format!("PID {pid}: {text}\n"))?;
     }
     Ok(if has_shipped && !has_failed { Outcome::Good } else { Outcome::Bad })

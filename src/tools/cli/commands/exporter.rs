@@ -57,10 +57,17 @@ pub(crate) struct Arguments {
 
 pub(crate) struct Exporter {
     processes: Processes,
-    /// The totals of each ring directory, and whether their last update failed.
-    totals: BTreeMap<RootId, (Totals, bool)>,
+    totals: BTreeMap<RootId, RootTotals>,
     /// Whether it keeps running, rather than printing once.
     is_service: bool,
+}
+
+/// The totals of one ring directory.
+#[derive(Default)]
+struct RootTotals {
+    totals: Totals,
+    /// Whether their last update failed.
+    has_failed: bool,
 }
 
 pub(crate) fn run(arguments: &Arguments) -> Result<Outcome, Box<dyn Error>> {
@@ -72,28 +79,29 @@ pub(crate) fn run(arguments: &Arguments) -> Result<Outcome, Box<dyn Error>> {
     if let Err(error) = processes::check_dirs(&arguments.dirs) {
         service::warn(&error);
     }
+
     if !is_service {
         stdio::print(&exporter.page().text(Format::Text))?;
         return Ok(Outcome::Good);
     }
+
     if arguments.dirs.is_empty() {
         // So that even the first process finds `@ended`. Otherwise it creates the directory itself.
         let _ = create_private_directory(&slots::default_root());
     }
     exporter.collect();
-    let (stop, exporter) = (delivery::stop_flag()?, Arc::new(Mutex::new(exporter)));
+
+    let stop = delivery::stop_flag()?;
+    let exporter = Arc::new(Mutex::new(exporter));
     if let Some(address) = arguments.listen {
         let exporter = exporter.clone();
         metrics::serve(address, move || exporter.lock().page())?;
     }
+
     for poll in (0..TEXTFILE_INTERVAL.as_millis() / POLL_INTERVAL.as_millis()).cycle() {
-        match (&arguments.textfile, &mut *exporter.lock()) {
-            (Some(path), exporter) if poll == 0 => {
-                replace(path, &exporter.page().text(Format::Text))?
-            }
-            (_, exporter) if exporter.has_waiting() => drop(exporter.collect()),
-            _ => {}
-        }
+        let due_textfile = if poll == 0 { arguments.textfile.as_deref() } else { None };
+        exporter.lock().poll(due_textfile)?;
+
         // Relaxed: a signal flag publishes no other data.
         if stop.load(Ordering::Relaxed) {
             break;
@@ -114,22 +122,25 @@ fn replace(path: &Path, text: &str) -> Result<(), String> {
 /// Adds the record and byte counts of the busiest call sites, and the number of rate-limited log
 /// calls. They are gauges because they cover only running processes, and so fall when one exits.
 fn add_sites(page: &mut Page, by_name: &BTreeMap<&str, Vec<&Process>>) {
-    let busiest = Vec::from_iter(by_name.iter().flat_map(|(name, processes)| {
+    let mut busiest = Vec::new();
+    for (name, processes) in by_name {
         let mut by_logger = processes::busiest_sites(processes.iter().copied());
         // No label tells apart the loggers that share a line, and each series must be unique.
         for site in by_logger.iter_mut().filter(|site| !site.file.is_empty()) {
             site.logger.clear();
         }
+
         let mut sites = sites::merge(by_logger.iter());
         // The order by rate would change the set of series at every scrape.
         sites.sort_by_key(|site| std::cmp::Reverse(site.bytes));
-        sites.into_iter().take(SITES_MAX).map(|site| {
+        for site in sites.into_iter().take(SITES_MAX) {
             // The metrics may be printed on a terminal.
-            let [place, format] =
-                [&site.place(), &site.format].map(|it| line::plain(it.as_bytes()));
-            (*name, place, format, site)
-        })
-    }));
+            let place = line::plain(site.place().as_bytes());
+            let format = line::plain(site.format.as_bytes());
+            busiest.push((*name, place, format, site));
+        }
+    }
+
     let samples = |value: fn(&sites::Site) -> u64| {
         busiest.iter().map(move |(name, place, format, site)| Sample {
             labels: vec![("name", *name), ("site", place), ("format", format)],
@@ -139,6 +150,7 @@ fn add_sites(page: &mut Page, by_name: &BTreeMap<&str, Vec<&Process>>) {
     let help = "Records of the busiest call sites of the running processes.";
     page.add("site_records", Gauge, help, samples(|site| site.records));
     page.add("site_bytes", Gauge, "Their size before compression.", samples(|site| site.bytes));
+
     let suppressed = by_name.iter().map(|(name, processes)| Sample {
         labels: vec![("name", *name)],
         value: processes::suppressed(processes.iter().copied()) as f64,
@@ -163,8 +175,19 @@ impl Exporter {
         Self { processes: Processes::new(dirs), totals: BTreeMap::new(), is_service }
     }
 
+    /// Collects the counters that exited processes have left, and rewrites `textfile`, if any.
+    fn poll(&mut self, textfile: Option<&Path>) -> Result<(), String> {
+        if let Some(path) = textfile {
+            return replace(path, &self.page().text(Format::Text));
+        }
+        if self.has_waiting() {
+            self.collect();
+        }
+        Ok(())
+    }
+
     fn has_waiting(&self) -> bool {
-        let works = |id| self.totals.get(id).is_some_and(|(_, has_failed)| !has_failed);
+        let works = |id| self.totals.get(id).is_some_and(|it| !it.has_failed);
         self.processes.roots.iter().any(|(id, root)| works(id) && totals::has_waiting(root))
     }
 
@@ -176,17 +199,23 @@ impl Exporter {
         if self.totals.len() > ROOTS_MAX {
             self.totals.retain(|id, _| roots.contains_key(id));
         }
-        roots.keys().for_each(|id| _ = self.totals.entry(*id).or_default());
-        for (id, (totals, has_failed)) in &mut self.totals {
+        for id in roots.keys() {
+            self.totals.entry(*id).or_default();
+        }
+
+        for (id, RootTotals { totals, has_failed }) in &mut self.totals {
             let mut take_gone = || {
                 let gone = self.processes.take_gone(Some(*id));
                 listed.retain(|one| gone.iter().all(|ended| ended.instance != one.instance));
                 gone
             };
             let Some(root) = roots.get(id) else {
-                take_gone().into_iter().for_each(|ended| totals.add(ended));
+                for ended in take_gone() {
+                    totals.add(ended);
+                }
                 continue;
             };
+
             let result = totals.update(root, self.is_service, take_gone);
             if let Err(error) = &result
                 && self.is_service
@@ -206,18 +235,24 @@ impl Exporter {
     pub(crate) fn page(&mut self) -> Page {
         let processes = self.collect();
         let exiting = self.processes.exiting(&processes);
+
         let mut ended = BTreeMap::<&str, Vec<&Figures>>::new();
-        let totals = self.totals.values().flat_map(|(totals, _)| &totals.names);
+        let totals = self.totals.values().flat_map(|it| &it.totals.names);
         for (name, stats) in totals.chain(exiting.iter().map(|one| (&one.name, &one.figures))) {
             ended.entry(name).or_default().push(stats);
         }
+
         let mut by_name = BTreeMap::<&str, Vec<&Process>>::new();
         by_name.extend(ended.keys().map(|name| (*name, Vec::new())));
-        processes.iter().for_each(|one| by_name.entry(&one.name).or_default().push(one));
+        for process in &processes {
+            by_name.entry(&process.name).or_default().push(process);
+        }
+
         let series = by_name.iter().map(|(name, processes)| {
             Self::series(name, processes, ended.remove(name).unwrap_or_default())
         });
         let mut page = prometheus::of_clients(&series.collect::<Vec<_>>());
+
         let states = [(State::Running, "running"), (State::Orphaned, "left")];
         let counts = by_name.iter().flat_map(|(name, processes)| {
             states.map(|(state, word)| Sample {
@@ -231,6 +266,7 @@ impl Exporter {
             "Running processes, and exited ones that left a spool.",
             counts,
         );
+
         let left = by_name.iter().map(|(name, processes)| {
             let left = processes.iter().filter(|one| one.state == State::Orphaned);
             let value = left.map(|one| one.waiting.records).sum::<u64>() as f64;
@@ -238,6 +274,7 @@ impl Exporter {
         });
         let help = "Waiting records in orphaned spools.";
         page.add("left_records", Gauge, help, left);
+
         add_sites(&mut page, &by_name);
         add_clients(&mut page, self.clients(&processes, &exiting));
         page.temporary_changes = processes::temporary_changes(&processes);
@@ -246,7 +283,7 @@ impl Exporter {
 
     /// Returns the client's name for each name that is one of several destinations.
     fn clients(&self, processes: &[Process], exiting: &[Ended]) -> BTreeMap<String, String> {
-        let ended = self.totals.values().flat_map(|(totals, _)| totals.clients.clone());
+        let ended = self.totals.values().flat_map(|it| it.totals.clients.clone());
         let exiting = exiting.iter().map(|one| (&one.name, &one.client));
         let listed = processes.iter().map(|one| (&one.name, &one.client));
         let current = exiting.chain(listed);

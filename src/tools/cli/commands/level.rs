@@ -1,16 +1,4 @@
 //! `logdrive level`: shows and temporarily changes the levels of running processes.
-//!
-//! It prints each process's answer. The level in an answer is the client's own, which is `trace`
-//! unless the option `level` is set; the framework's may be stricter.
-//!
-//! * `applied`: The process and its frameworks follow.
-//! * `follows at its next call`: It has not logged yet. Its first call reads the change.
-//! * `set ..., but no known logger or file matches`: A rule may be misspelled, or its logger does
-//!   not exist yet.
-//! * `set ..., but` and a filter: That filter discards the records first. The message says what to
-//!   change.
-//! * `not applied`, `not confirmed`, `no answer`: It has `control=off`, cannot be reached, or is
-//!   stopped.
 
 use std::error::Error;
 use std::path::{Path, PathBuf};
@@ -85,12 +73,18 @@ pub(crate) fn run(arguments: &Arguments) -> Result<Outcome, Box<dyn Error>> {
     let _as_it_was = rlimit::increase_nofile_limit(rlimit::INFINITY);
     let name = &arguments.name;
     let mut application = Application::new(name, &arguments.dirs)?;
+
     let directives = arguments.directives.as_ref().map(ToString::to_string);
     let values = [(LEVEL, directives), (RATE_MAX, arguments.rate_max.clone())];
     let from = uptime::now();
-    let requests = Vec::from_iter(values.into_iter().filter_map(|(key, value)| {
-        Some(Request { key: key.to_owned(), from, until: from + arguments.duration, value: value? })
-    }));
+    let until = from + arguments.duration;
+    let mut requests = Vec::new();
+    for (key, value) in values {
+        if let Some(value) = value {
+            requests.push(Request { key: key.to_owned(), from, until, value });
+        }
+    }
+
     let had_changes = arguments.reset
         && application.requests().is_ok_and(|all| all.values().any(|it| !it.is_empty()));
     if arguments.reset {
@@ -99,15 +93,21 @@ pub(crate) fn run(arguments: &Arguments) -> Result<Outcome, Box<dyn Error>> {
         let keys = Vec::from_iter(requests.iter().map(|request| request.key.as_str()));
         application.replace(&keys, &requests)?;
     }
+
     let mut active = application.requests()?;
-    active.values_mut().for_each(|it| it.retain(|request| is_setting(&request.key)));
+    for of_root in active.values_mut() {
+        of_root.retain(|request| is_setting(&request.key));
+    }
+
     let is_confirmed = |root: Option<&Path>, applied: &[&str]| {
         // The others may expire during the wait.
         let of_root = || root.and_then(|root| active.get(root)).map_or(&[][..], Vec::as_slice);
         let expected = if requests.is_empty() { of_root() } else { &requests };
         let has_setting = applied.iter().any(|id| id.split('@').next().is_some_and(is_setting));
+        if expected.is_empty() {
+            return !has_setting;
+        }
         expected.iter().all(|request| applied.contains(&request.id().as_str()))
-            && !(expected.is_empty() && has_setting)
     };
     let directives = arguments.directives.as_ref();
     let change = Change::of(arguments);
@@ -121,6 +121,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<Outcome, Box<dyn Error>> {
         is_confirmed: &is_confirmed,
         is_final: &is_final,
     });
+
     let mut lines = summary(name, active.values().flatten(), from);
     let has_changes = active.values().any(|requests| !requests.is_empty());
     for response in &responses {
@@ -131,17 +132,16 @@ pub(crate) fn run(arguments: &Arguments) -> Result<Outcome, Box<dyn Error>> {
         lines.push(format!("  {}", application.absence()));
     }
     stdio::print(&String::from_iter(lines.iter().map(|it| line::plain(it.as_bytes()) + "\n")))?;
+
     let has = |wanted: fn(&Answer) -> bool| responses.iter().any(|it| wanted(&it.answer));
     let has_failed = has(|answer| matches!(answer, Answer::Refused(_) | Answer::Missing));
-    let is_good = match (requests.is_empty(), arguments.reset) {
-        (false, _) => {
-            !has_failed
-                && !responses.is_empty()
-                && !has(|answer| matches!(answer, Answer::Idle(_)))
-                && change.has_effect(&responses)
-        }
-        (true, true) => !has_failed && (had_changes || !responses.is_empty()),
-        (true, false) => !responses.is_empty(),
+    let is_good = if !requests.is_empty() {
+        let has_idle = has(|answer| matches!(answer, Answer::Idle(_)));
+        !has_failed && !has_idle && !responses.is_empty() && change.has_effect(&responses)
+    } else if arguments.reset {
+        !has_failed && (had_changes || !responses.is_empty())
+    } else {
+        !responses.is_empty()
     };
     Ok(if is_good { Outcome::Good } else { Outcome::Bad })
 }
@@ -226,6 +226,7 @@ fn effect(response: &Response, settings: &str) -> String {
     if response.control.pending {
         faults.push("its logging framework has not followed".to_owned());
     }
+
     let unmatched = unmatched(response);
     if !unmatched.is_empty() {
         let names = unmatched.join(", ");
@@ -235,8 +236,10 @@ fn effect(response: &Response, settings: &str) -> String {
     if response.control.unmatched.is_none() {
         faults.push("its version of logdrive cannot check the effect".to_owned());
     }
-    match faults.is_empty() {
-        true => format!("applied, {settings}"),
-        false => format!("set {settings}, but {}", faults.join(". Also, ")),
+
+    if faults.is_empty() {
+        format!("applied, {settings}")
+    } else {
+        format!("set {settings}, but {}", faults.join(". Also, "))
     }
 }

@@ -50,6 +50,7 @@ pub(crate) fn print(arguments: &Man, mut command: Command) -> Result<Outcome, Bo
             .ok_or_else(|| format!("unknown command {name}; see `logdrive --help`"))?,
         None => command,
     };
+
     let mut page = Vec::new();
     render(of, &mut page)?;
     stdio::print(&String::from_utf8(page)?)?;
@@ -66,6 +67,7 @@ fn render(mut command: Command, page: &mut Vec<u8>) -> io::Result<()> {
     render_verbatim("SYNOPSIS", &command.render_usage().to_string(), page)?;
     man.render_description_section(page)?;
     man.render_options_section(page)?;
+
     if command.has_subcommands() {
         man.render_subcommands_section(page)?;
     }

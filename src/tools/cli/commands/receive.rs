@@ -163,6 +163,7 @@ pub(crate) fn run(arguments: Arguments) -> Result<Outcome, Box<dyn Error>> {
     let authorities = arguments.tls_client_ca;
     let defaults = Options::new(arguments.listen, &arguments.dir);
     let connections_max = raise_file_limit(&defaults);
+
     let options = Options {
         forward: forward.map(|config| Forward { config, acknowledge }),
         tls: identity.map(|identity| TlsFiles { authorities, identity: Some(identity) }),
@@ -187,6 +188,7 @@ pub(crate) fn run(arguments: Arguments) -> Result<Outcome, Box<dyn Error>> {
         reports: Some(reports.clone()),
         ..defaults
     };
+
     // Register the handlers first, so that a signal during startup also stops the receiver cleanly.
     let signals = Signals::new([SIGTERM, SIGINT, SIGHUP])?;
     let retention = RetentionLog::start(&options);
@@ -194,20 +196,26 @@ pub(crate) fn run(arguments: Arguments) -> Result<Outcome, Box<dyn Error>> {
     let receiver =
         Receiver::start_with(options, &ExtraOptions { compress, readers, sasl_readers })?;
     handle_signals(signals, receiver.stopper())?;
+
     if let Some(address) = arguments.metrics {
-        let (observer, dir) = (receiver.observer(), arguments.dir);
+        let observer = receiver.observer();
+        let dir = arguments.dir;
         let read = move || prometheus::of_receiver(&observer.status(), &dir);
         metrics::serve_beside(address, read)?;
     }
+
     let observer = receiver.observer();
     let print = move || log(&warnings, &observer, retention);
     let printer = std::thread::Builder::new().name("reports".to_owned()).spawn(print)?;
     announce(receiver.local_addr())?;
     service::notify_ready();
     let stats = receiver.wait()?;
+
     // An empty message ends the printer thread. Dropping the sender would not, because observers
     // hold clones of it.
-    let _printed = reports.send(String::new()).map(|()| printer.join());
+    if reports.send(String::new()).is_ok() {
+        let _printed = printer.join();
+    }
     stdio::remark(format_args!("{}", summary(&stats)));
     Ok(Outcome::Good)
 }
@@ -243,6 +251,7 @@ fn forward(url: &str, dir: &Path) -> Result<Config, ConfigError> {
         [("LOGDRIVE_NAME", OsStr::new("relay")), ("LOGDRIVE_SPOOL_DIR", dir.as_os_str())];
     config.load_environment(defaults)?;
     config.load_environment(std::env::vars_os())?;
+
     let (place, query) = url.split_once('?').unwrap_or((url, ""));
     let has_topic = place.split_once("://").is_some_and(|(scheme, rest)| {
         // After a scheme such as `otlp+https`, a path would change the endpoint.
@@ -250,6 +259,7 @@ fn forward(url: &str, dir: &Path) -> Result<Config, ConfigError> {
     });
     let topic = if has_topic { "" } else { "/any" };
     config.set(URL, &format!("{place}{topic}?{query}"))?;
+
     crate::tools::cli::target::prepare(&mut config)?;
     Ok(config)
 }
@@ -281,6 +291,7 @@ fn summary(stats: &Stats) -> String {
     if let Some(Forwarded { delivered, dropped, stored }) = &stats.forwarded {
         text.push_str(&format!("; forwarded {delivered}, waiting {stored}, given up {dropped}"));
     }
+
     for (reason, count) in &stats.refused {
         text.push_str(&format!("; refused {}: {count}", reason.name()));
     }
@@ -336,7 +347,9 @@ fn parse_sync(text: &str) -> Result<Sync, String> {
 }
 
 fn parse_keep(text: &str) -> Result<Duration, String> {
-    parse_age(text).inspect(|age| retention::warn_if_ambiguous(text, *age))
+    let age = parse_age(text)?;
+    retention::warn_if_ambiguous(text, age);
+    Ok(age)
 }
 
 fn parse_age(text: &str) -> Result<Duration, String> {

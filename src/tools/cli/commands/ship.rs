@@ -74,6 +74,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<Outcome, Box<dyn Error>> {
     let mut config =
         arguments.target.config_with_destinations(&target::SHIP, arguments.spool.as_deref())?;
     config.make_stream_private();
+
     // Open the files before starting the client. It is a usage error if none can be opened.
     let mut opened = Opened::of(&arguments.files)?;
     let settings = config.settings()?;
@@ -81,6 +82,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<Outcome, Box<dyn Error>> {
     for warning in survey::warnings(&settings, &former_roots) {
         stdio::remark(format_args!("logdrive: {}", line::plain(warning.message.as_bytes())));
     }
+
     let client = Client::start(&config)?;
     if !client.is_enabled(Severity::Info) {
         return Err(
@@ -89,18 +91,21 @@ pub(crate) fn run(arguments: &Arguments) -> Result<Outcome, Box<dyn Error>> {
                 .into(),
         );
     }
+
     let is_stopping = delivery::stop_flag()?;
     let mut delivery = Delivery::start(client.clone(), arguments.deadline, is_stopping.clone());
     let record_bytes_max = config.settings()?.ring.record_bytes_max;
     let chunks = input::read(std::mem::take(&mut opened.inputs), is_stopping)?;
     let is_whole = Shipper::new(&mut delivery, record_bytes_max).ship(&chunks);
     let has_given_up = delivery.has_given_up();
-    let cause = match delivery.is_pipe_closed() {
-        true => "the reader has closed the pipe",
-        false => "no acknowledgement within --deadline",
+    let cause = if delivery.is_pipe_closed() {
+        "the reader has closed the pipe"
+    } else {
+        "no acknowledgement within --deadline"
     };
     let summary = delivery.finish();
     let unread = opened.unread_bytes();
+
     if arguments.json {
         stdio::print(&summary.json_with("unread_bytes", unread)?)?;
     } else {
@@ -113,6 +118,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<Outcome, Box<dyn Error>> {
     if has_given_up {
         stdio::remark(format_args!("logdrive: {cause}; not read: {unread} bytes of the files"));
     }
+
     let mut is_good = is_whole && opened.is_whole && !has_given_up;
     for (name, _) in config.additional_destinations()? {
         let stats = client.destination_stats(name).unwrap_or_default();
@@ -146,6 +152,7 @@ impl Opened {
                 errors.push(format!("{}: {error}", finder::shown(path)));
             }
         }
+
         if opened.inputs.is_empty() {
             return Err(errors.join("; ").into());
         }
@@ -167,12 +174,14 @@ impl Opened {
             self.inputs.push(Input { name, source: Box::new(io::stdin()) });
             return Ok(());
         }
+
         let file = File::open(path)?;
         let metadata = file.metadata()?;
         // Opening a directory works, reading it does not.
         if metadata.is_dir() {
             return Err(io::ErrorKind::IsADirectory.into());
         }
+
         let name = finder::shown(path);
         if metadata.is_file() {
             self.bytes += metadata.len();
@@ -206,14 +215,13 @@ struct Shipper<'a> {
 
 impl<'a> Shipper<'a> {
     fn new(delivery: &'a mut Delivery, record_bytes_max: u64) -> Self {
-        let (input, line) = (String::new(), Vec::new());
         Self {
             delivery,
             record_bytes_max,
-            input,
+            input: String::new(),
             lines: 0,
             prefix: Vec::new(),
-            line,
+            line: Vec::new(),
             too_large: 0,
             is_whole: true,
         }
@@ -237,6 +245,7 @@ impl<'a> Shipper<'a> {
                 Err(RecvTimeoutError::Disconnected) => break,
             }
         }
+
         if !self.line.is_empty() {
             // A partial line remains only after a stop signal.
             self.delivery.count_stopped();

@@ -1,21 +1,6 @@
 //! `logdrive sites`: which log statements produce the most data.
 //!
-//! A statement is a logger, file and line, or in Java a logger and template. `(any message)` stands
-//! for a logger's calls that have neither, such as `spdlog::info` and `"text " + x`. Calls that
-//! `logdrive.accelerate()` takes are counted by logger. Macros are counted exactly, and other
-//! records are sampled under load.
-//!
-//! A format that is built at run time may hold secrets, so `sites`, `top`, the metrics and the rate
-//! limit's reports never show one. They do show logger names and paths as they are. The column
-//! FORMAT depends on the call:
-//!
-//! * Rust macros, C and C++: The format, if it is a literal. C and C++ need Linux for this, and
-//!   glibc 2.35 in a shared object.
-//! * Java appenders: The class and line of the first call with that template, as in
-//!   `at shop.Orders:42`.
-//! * Java behind an asynchronous appender or logger: The template if it is interned, as literals
-//!   are. With an encoder or layout, its hash.
-//! * Any other: Nothing, or `(any message)`.
+//! A format that is built at run time may hold secrets, so it is never shown.
 
 use std::error::Error;
 use std::path::PathBuf;
@@ -53,8 +38,9 @@ pub(crate) fn run(arguments: &Arguments) -> Result<Outcome, Box<dyn Error>> {
     let _as_it_was = rlimit::increase_nofile_limit(rlimit::INFINITY);
     let name = &arguments.name;
     let processes = Application::new(name, &arguments.dirs)?.running();
-    let (sites, suppressed) =
-        (processes::busiest_sites(&processes), processes::suppressed(&processes));
+    let sites = processes::busiest_sites(&processes);
+    let suppressed = processes::suppressed(&processes);
+
     if arguments.json {
         let object = json!({
             "name": name,
@@ -66,6 +52,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<Outcome, Box<dyn Error>> {
     } else if !processes.is_empty() {
         stdio::print(&(sites::table(&sites, suppressed, usize::MAX).join("\n") + "\n"))?;
     }
+
     if processes.is_empty() {
         stdio::remark(format_args!("logdrive: no running process is named {name}"));
         return Ok(Outcome::Bad);

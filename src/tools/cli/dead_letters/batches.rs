@@ -41,13 +41,20 @@ pub(super) fn for_each(
         let identity = BatchIdentity { record_count: builder.record_count(), ..identity };
         let mut body = Vec::new();
         let header = Header::decode(&builder.seal(&identity, compressor, &mut body)?.header)?;
+
         let topic = &catalogue.files[entry.file].partition.topic;
         let entry = Entry { index, count: identity.record_count, ..entry };
         send(&entry, Incoming { topic, key: key.as_deref(), header: &header, body: &body })
     };
-    let (mut builder, mut open, mut identities) = (Builder::default(), None, Identities::new()?);
+
+    let mut builder = Builder::default();
+    let mut open = None;
+    let mut identities = Identities::new()?;
     records::for_each_with_origin(catalogue, |record, origin| {
-        let (view, entry, identity) = (&record.view, *record.entry, identities.next(record));
+        let view = &record.view;
+        let entry = *record.entry;
+        let identity = identities.next(record);
+
         // A loss report would declare the replayed records lost.
         let is_report = view.headers().any(|(name, _)| name == LOSS_NAME);
         let is_complete = |open: &mut Open| {
@@ -57,29 +64,32 @@ pub(super) fn for_each(
                 || builder.raw_bytes() >= BATCH_BYTES
         };
         seal(open.take_if(is_complete), &mut builder)?;
-        if !is_report {
-            open.get_or_insert_with(|| Open {
-                entry,
-                index: entry.index + record.number,
-                identity,
-                key: view.key.map(<[u8]>::to_vec),
-            });
-            if builder.is_empty() {
-                builder.set_origin(origin.map(|origin| origin.0.into()));
-            }
-            let headers = view.headers().skip(usize::from(batch::identity(view).is_some()));
-            let is_kept = |name: &[u8]| match name {
-                REJECTED_HEADER | ORIGIN_NAME => false,
-                STYLE_HEADER => makes_documents,
-                _ => true,
-            };
-            builder.push(&Record {
-                timestamp_ms: view.timestamp_ms,
-                key: view.key,
-                value: view.value,
-                headers: headers.filter(|(name, _)| is_kept(name)),
-            });
+        if is_report {
+            return Ok(());
         }
+
+        open.get_or_insert_with(|| Open {
+            entry,
+            index: entry.index + record.number,
+            identity,
+            key: view.key.map(<[u8]>::to_vec),
+        });
+        if builder.is_empty() {
+            builder.set_origin(origin.map(|origin| origin.0.into()));
+        }
+
+        let headers = view.headers().skip(usize::from(batch::identity(view).is_some()));
+        let is_kept = |name: &[u8]| match name {
+            REJECTED_HEADER | ORIGIN_NAME => false,
+            STYLE_HEADER => makes_documents,
+            _ => true,
+        };
+        builder.push(&Record {
+            timestamp_ms: view.timestamp_ms,
+            key: view.key,
+            value: view.value,
+            headers: headers.filter(|(name, _)| is_kept(name)),
+        });
         Ok::<_, Box<dyn Error>>(())
     })?;
     seal(open, &mut builder)

@@ -53,6 +53,7 @@ pub(super) fn claim(letters: &Letters) -> Result<Catalogue, Box<dyn Error>> {
             files.push(SourceFile { path, partition: partition.clone(), is_last: true });
         }
     }
+
     let catalogue = Catalogue::of_files(files)?;
     match catalogue.damaged {
         0 => Ok(catalogue),
@@ -74,6 +75,7 @@ pub(super) fn retain(path: &Path, remaining: &Remaining) -> io::Result<()> {
         }
         return Ok(());
     }
+
     let temporary = path.with_file_name("remaining.new");
     let result = copy(path, &temporary, remaining).and_then(|()| fs::rename(&temporary, path));
     result.and(file::remove_if_exists(&temporary))
@@ -81,7 +83,9 @@ pub(super) fn retain(path: &Path, remaining: &Remaining) -> io::Result<()> {
 
 fn copy(from: &Path, to: &Path, remaining: &Remaining) -> io::Result<()> {
     let to = file::open_private(to, File::options().write(true).create(true).truncate(true))?;
-    let (mut reader, mut writer) = (SegmentReader::open(from)?, BufWriter::new(to));
+    let mut reader = SegmentReader::open(from)?;
+    let mut writer = BufWriter::new(to);
+
     while let Some(found) = reader.next_found()? {
         if let Found::Batch(batch) = found
             && let Some(records) = remaining.get(&batch.position)
@@ -98,6 +102,7 @@ fn copy(from: &Path, to: &Path, remaining: &Remaining) -> io::Result<()> {
 fn cut(stored: &StoredBatch<'_>, records: &[Range<u32>]) -> Option<Vec<u8>> {
     let unpacked = DecompressedBatch::verified(&stored.header.encode(), stored.body).ok()?;
     let part = unpacked.cut(records, &Rewrite::default(), &mut Compressor::none()).ok()?;
+
     let mut header = part.sealed.header;
     batch::bind(&mut header, part.sealed.body_crc, part.body.len() as u32, -1, -1, -1);
     batch::set_base_offset(&mut header, stored.header.base_offset.cast_unsigned());

@@ -1,15 +1,4 @@
 //! `logdrive spool --dead-letters`: lists and replays permanently rejected records.
-//!
-//! Damaged files are skipped.
-//!
-//! * Records are sent as stored, with their time, types, format, key and ID. The URL's topic is
-//!   ignored; pass `--topic NAME` for another topic or index.
-//! * A record is removed once it is acknowledged or rejected again. Rejected ones are saved under
-//!   the name `dead-letters` for the next replay.
-//! * An OTLP partial success does not name the rejected records, so all dead letters are kept.
-//! * The replay stops on SIGINT, SIGTERM or after `--deadline` (one minute) without progress, and
-//!   the rest stay dead letters. An interrupted replay can cause duplicates, which have the same
-//!   ID.
 
 mod batches;
 mod files;
@@ -78,6 +67,7 @@ fn select(dir: &Path, name: Option<&str>) -> Result<Vec<Letters>, Box<dyn Error>
     if found.is_empty() {
         check_is_root(dir)?;
     }
+
     let others = found.extract_if(.., |letters| name.is_some_and(|name| letters.name != name));
     let others = BTreeSet::from_iter(others.map(|letters| line::plain(letters.name.as_bytes())));
     if !others.is_empty() {
@@ -135,22 +125,27 @@ pub(crate) fn list(
     for letters in &found {
         let catalogue = Catalogue::of(std::slice::from_ref(&letters.dir), None)?;
         is_good &= catalogue.damaged == 0;
+
         let mut counts = Counts::new();
         records::for_each(&catalogue, |record| {
             let topic = record.file.partition.topic.clone();
             *counts.entry((topic, reason(&record.view))).or_default() += 1;
             Ok::<_, Box<dyn Error>>(())
         })?;
+
         if as_json {
             objects.push(LettersJson::new(letters, counts));
         } else {
             letters_text(&mut out, letters, &counts)?;
         }
     }
-    match (as_json, found.is_empty()) {
-        (true, _) => stdio::print(&json::line(&BTreeMap::from([("dead_letters", objects)]))?)?,
-        (false, true) => stdio::print("no dead letters\n")?,
-        (false, false) => stdio::print(&out)?,
+
+    if as_json {
+        stdio::print(&json::line(&BTreeMap::from([("dead_letters", objects)]))?)?;
+    } else if found.is_empty() {
+        stdio::print("no dead letters\n")?;
+    } else {
+        stdio::print(&out)?;
     }
     Ok(if is_good { Outcome::Good } else { Outcome::Bad })
 }

@@ -46,21 +46,38 @@ pub(crate) struct Options<'a> {
 /// relay assigned to it, or `None` if the relay did not accept it.
 type Sent = Vec<(Entry, Option<u64>)>;
 
+/// The amount of dead letters that were read.
+#[derive(Clone, Copy, Default)]
+struct Amount {
+    records: u64,
+    stored_bytes: u64,
+}
+
 pub(crate) fn run(root: &Path, options: &Options<'_>) -> Result<Outcome, Box<dyn Error>> {
-    options.topic.map_or(Ok(()), Client::check_stream_name)?;
+    if let Some(topic) = options.topic {
+        Client::check_stream_name(topic)?;
+    }
+
     // This thread writes the spool, and a file size limit must not kill it.
     let _held = signals::block_file_size_signal();
     let _lock = files::lock(root)?;
+
     let settings = Arc::new(settings(root, &options.target)?);
     let found = select(root, options.name)?;
     let level = settings.batch.codec_level.map(u32::cast_signed);
     let mut compressor = Compressor::new(settings.batch.codec, level)?;
     let mut replay = Replay::start(settings.clone(), options.deadline)?;
-    let (mut claimed, mut is_good) = (Vec::new(), true);
+
+    let mut claimed = Vec::new();
+    let mut is_good = true;
     for letters in found {
-        let sent = files::claim(&letters).and_then(|catalogue| {
-            Ok((replay.send_all(&catalogue, &mut compressor, options.topic)?, catalogue))
-        });
+        let sent = match files::claim(&letters) {
+            Ok(catalogue) => {
+                let sent = replay.send_all(&catalogue, &mut compressor, options.topic);
+                sent.map(|sent| (sent, catalogue))
+            }
+            Err(error) => Err(error),
+        };
         match sent {
             Ok(sent) => claimed.push(sent),
             Err(error) => {
@@ -69,6 +86,7 @@ pub(crate) fn run(root: &Path, options: &Options<'_>) -> Result<Outcome, Box<dyn
             }
         }
     }
+
     let mut all = claimed.iter().flat_map(|(_, catalogue)| &catalogue.files).peekable();
     if options.topic.is_none()
         && all.peek().is_some()
@@ -79,8 +97,11 @@ pub(crate) fn run(root: &Path, options: &Options<'_>) -> Result<Outcome, Box<dyn
             "replaying to the original topics; --topic {topic} overrides them"
         ));
     }
+
     while !replay.is_done() && replay.wait() {}
-    let (counters, outcomes) = (replay.relay.counters(), replay.relay.discard());
+
+    let counters = replay.relay.counters();
+    let outcomes = replay.relay.discard();
     let stats = snapshot(&counters, replay.read);
     let losses = Losses::of(&stats);
     if has_unsaved(&losses, &stats) {
@@ -93,6 +114,7 @@ pub(crate) fn run(root: &Path, options: &Options<'_>) -> Result<Outcome, Box<dyn
             is_good &= remove_resolved(catalogue, sent, &outcomes);
         }
     }
+
     let seconds = replay.clock.moment().since(replay.start).as_secs_f64();
     let summary = Summary::of(&stats, losses, seconds);
     if options.as_json {
@@ -108,9 +130,11 @@ pub(crate) fn run(root: &Path, options: &Options<'_>) -> Result<Outcome, Box<dyn
 fn settings(root: &Path, target: &Target) -> Result<Settings, Box<dyn Error>> {
     let mut config = target.config(&target::SHIP, None)?;
     let rings = config.settings()?.ring.dir.unwrap_or_else(slots::default_root);
+
     if fs::canonicalize(root)? != fs::canonicalize(rings).unwrap_or_default() {
         config = target.config(&target::SHIP, Some(root))?;
     }
+
     config.set("name", "dead-letters")?;
     config.set("dead_letters.bytes_max", "1TiB")?;
     Ok(config.settings()?)
@@ -123,20 +147,23 @@ struct Replay {
     start: Moment,
     deadline: Duration,
     is_stopping: Arc<AtomicBool>,
-    /// Records read, and their stored bytes.
-    read: (u64, u64),
+    read: Amount,
     /// The numbers that the relay assigned to the batches whose outcome may still be unknown.
     pending: Vec<u64>,
-    /// The number of records that were sent or dropped so far, and when that number last changed.
-    progress: (u64, Moment),
+    /// The number of records that were sent or dropped so far.
+    resolved: u64,
+    /// When that number last changed.
+    resolved_at: Moment,
 }
 
 impl Replay {
     fn start(settings: Arc<Settings>, deadline: Duration) -> Result<Self, Box<dyn Error>> {
-        let (is_stopping, clock) = (delivery::stop_flag()?, Clock::start());
+        let is_stopping = delivery::stop_flag()?;
+        let clock = Clock::start();
         let makes_documents = settings.target.scheme.makes_documents;
         let relay = Relay::start(settings, clock, RejectionMode::Split, || {})?;
-        let (start, pending) = (clock.moment(), Vec::new());
+
+        let start = clock.moment();
         Ok(Self {
             relay,
             makes_documents,
@@ -144,9 +171,10 @@ impl Replay {
             start,
             deadline,
             is_stopping,
-            read: (0, 0),
-            pending,
-            progress: (0, start),
+            read: Amount::default(),
+            pending: Vec::new(),
+            resolved: 0,
+            resolved_at: start,
         })
     }
 
@@ -167,8 +195,9 @@ impl Replay {
     }
 
     fn send(&mut self, batch: &Incoming<'_>) -> Option<u64> {
-        self.read.0 += u64::from(batch.header.record_count.cast_unsigned());
-        self.read.1 += batch.body.len() as u64;
+        self.read.records += u64::from(batch.header.record_count.cast_unsigned());
+        self.read.stored_bytes += batch.body.len() as u64;
+
         loop {
             match self.relay.ingest(batch) {
                 Err(IngestError::Unavailable(_)) if self.wait() => {}
@@ -181,13 +210,17 @@ impl Replay {
     fn wait(&mut self) -> bool {
         let now = self.clock.moment();
         let resolved = losses::sent_or_lost(&self.stats().sender);
-        if resolved != self.progress.0 {
-            self.progress = (resolved, now);
+        if resolved != self.resolved {
+            self.resolved = resolved;
+            self.resolved_at = now;
         }
+
         // Relaxed: a signal handler sets the flag, and publishes nothing else.
-        if self.is_stopping.load(Ordering::Relaxed) || now.since(self.progress.1) >= self.deadline {
+        if self.is_stopping.load(Ordering::Relaxed) || now.since(self.resolved_at) >= self.deadline
+        {
             return false;
         }
+
         self.relay.maintain(now);
         thread::sleep(POLL);
         true
@@ -196,7 +229,12 @@ impl Replay {
     /// Returns whether every batch was delivered or dropped, including those that an interrupted
     /// earlier replay left in its spool.
     fn is_done(&mut self) -> bool {
-        while self.pending.pop_if(|number| self.relay.progress().of(*number).is_some()).is_some() {}
+        while let Some(&number) = self.pending.last()
+            && self.relay.progress().of(number).is_some()
+        {
+            self.pending.pop();
+        }
+
         let sender = self.stats().sender;
         self.pending.is_empty() && sender.adoption_done && sender.adopted_slots == 0
     }
@@ -217,28 +255,32 @@ fn remove_resolved(catalogue: &Catalogue, sent: &Sent, outcomes: &Discarded) -> 
                 *has_progress = true;
                 continue;
             }
+
             let ranges = remaining.entry(entry.position).or_default();
             let start = ranges.pop_if(|last| last.end == index).map_or(index, |last| last.start);
             ranges.insert(ranges.partition_point(|range| range.start < start), start..index + 1);
         }
     }
+
     let mut is_complete = true;
     for (file, (remaining, has_progress)) in catalogue.files.iter().zip(by_file) {
         let count: usize = remaining.values().flatten().map(ExactSizeIterator::len).sum();
-        let cause =
-            match (has_progress || count == 0).then(|| files::retain(&file.path, &remaining)) {
-                Some(Ok(())) if count == 0 => continue,
-                Some(Err(error)) => format!("cannot remove the replayed records: {error}"),
-                _ => format!("{} not replayed", counted(count as u64, "dead letter")),
-            };
+        let needs_rewrite = has_progress || count == 0;
+        let rewritten = if needs_rewrite { files::retain(&file.path, &remaining) } else { Ok(()) };
+
+        let cause = match rewritten {
+            Ok(()) if count == 0 => continue,
+            Ok(()) => format!("{} not replayed", counted(count as u64, "dead letter")),
+            Err(error) => format!("cannot remove the replayed records: {error}"),
+        };
         stdio::remark(format_args!("{}: {cause}", file.path.display()));
         is_complete = false;
     }
     is_complete
 }
 
-fn snapshot(counters: &Counters, (accepted, bytes_in): (u64, u64)) -> Snapshot {
-    Snapshot { accepted, bytes_in, ..counters.snapshot() }
+fn snapshot(counters: &Counters, read: Amount) -> Snapshot {
+    Snapshot { accepted: read.records, bytes_in: read.stored_bytes, ..counters.snapshot() }
 }
 
 /// Returns whether the replay lost records, that is, neither delivered them nor saved them as new

@@ -34,6 +34,7 @@ impl Attribute {
         let aliases = known.into_iter().flat_map(alias::Known::names);
         let exceptions = Schema::exception_names().filter(|names| names.contains(&name)).flatten();
         let mut names: Vec<String> = aliases.chain(exceptions).map(str::to_owned).collect();
+
         names.push(name.to_owned());
         // A document renames an attribute that is named like one of its own fields.
         names.push(format!("_{name}"));
@@ -44,9 +45,10 @@ impl Attribute {
         if known.is_some_and(|known| known.role == Role::Scope) {
             names.push(SCOPE_NAME.to_owned());
         }
+
         let is_message = SCHEMAS.iter().any(|schema| schema.names().text == name);
         let is_severity = SCHEMAS.iter().any(|schema| schema.names().severity == name);
-        let severity = value.parse().ok().filter(|_| is_severity);
+        let severity = if is_severity { value.parse().ok() } else { None };
         let mut json = FieldsBuf::unbounded();
         let _is_json = json.push_json("", value.as_bytes());
         let is_host = known.is_some_and(|known| known.role == Role::Host);
@@ -79,6 +81,7 @@ impl Attribute {
         if has(&|value| self.equals(value)) {
             return true;
         }
+
         self.is_host
             && origin.is_some_and(|origin| origin.host() == self.value.as_bytes())
             && !has(&|value| matches!(value, Value::String(_)))

@@ -34,6 +34,7 @@ pub(super) fn translate(pattern: &str) -> String {
 fn push_brackets(out: &mut String, text: &str) -> usize {
     let start = if text.starts_with("[^") { 2 } else { 1 };
     out.push_str(&text[..start]);
+
     let mut at = start;
     let mut is_in_range = false;
     while let Some(next) = text[at..].chars().next() {
@@ -42,6 +43,7 @@ fn push_brackets(out: &mut String, text: &str) -> usize {
             out.push(']');
             return at + 1;
         }
+
         is_in_range = next == '-' && at > start && !is_in_range && !rest.starts_with("-]");
         if let Some(name) = class_name(rest) {
             let letters = LETTER_CLASSES.iter().find(|(posix, _)| *posix == name);
@@ -96,7 +98,10 @@ fn escape_length(text: &str) -> usize {
     let Some(escaped) = text[1..].chars().next() else { return 1 };
     let length = 1 + escaped.len_utf8();
     let has_argument = "pPxuUb".contains(escaped) && text[length..].starts_with('{');
-    text.find('}').filter(|_| has_argument).map_or(length, |end| end + 1)
+    match text.find('}') {
+        Some(end) if has_argument => end + 1,
+        Some(_) | None => length,
+    }
 }
 
 #[cfg(test)]

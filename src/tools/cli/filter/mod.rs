@@ -1,24 +1,6 @@
 //! The record filters of `logdrive cat`: time, severity, origin, text and attributes.
 //!
 //! A filter selects the same records whatever `format` their client has used.
-//!
-//! * `--search` takes the syntax of `grep -E`, with `\d`, `\w` and `\s` also in brackets, but
-//!   without back-references. It is matched against three forms of each record: its line in a log
-//!   file, as in `--search 'ERROR .*status=5..'`; its stored JSON document; and each unescaped line
-//!   of its message and attributes, as in `--search '^KeyError'`.
-//! * `--grep` searches the decoded message, and not the attributes. It also searches the decoded
-//!   strings of a message that is a JSON object.
-//! * `--where` takes any name of a field, so `trace_id` also finds `trace.id`. A path such as
-//!   `user.id` leads into maps, and into a message that is a JSON object.
-//! * `--where message=TEXT` and `severity=warn` compare the whole message and the severity.
-//!   `logger` and `scope` find each other, and `user.id` also finds `user_id`, which a document may
-//!   rename it to.
-//! * `text` and `json` store values as strings, so bytes, null and fractions match only as `cat`
-//!   prints them there. A path leads into a map that they store as JSON or as Python's `repr`.
-//! * `--where host=web1` uses the origin for records that have no host of their own.
-//!
-//! The segments that were last written over an hour before `--since` are skipped. The others are
-//! decompressed on up to 16 cores, and only the batches that contain the wanted text are parsed.
 
 mod attribute;
 mod grep_syntax;
@@ -101,12 +83,17 @@ impl Filter {
         if self.level.is_none() && attributes.is_empty() && !has_text {
             return Ok(None);
         }
+
         let texts = texts.map(String::as_str).chain(attributes.iter().map(Attribute::known_text));
         let mut needles: Vec<_> = texts.filter_map(Needle::of).collect();
-        needles
-            .extend(self.search.as_deref().filter(|_| !self.ignore_case).and_then(search::needle));
+        if let Some(pattern) = &self.search
+            && !self.ignore_case
+        {
+            needles.extend(search::needle(pattern));
+        }
         // A longer needle is probably rarer.
         needles.sort_by_key(|needle| std::cmp::Reverse(needle.bytes()));
+
         let conditions = Conditions {
             level: self.level,
             host: self.host.clone(),
@@ -180,10 +167,11 @@ impl Matcher {
     #[inline]
     pub(crate) fn matches(&mut self, record: &RecordView<'_>, origin: Option<Origin<'_>>) -> bool {
         let Conditions { level, name, .. } = &*self.conditions;
-        level.is_none_or(|least| severity(record).is_some_and(|severity| severity >= least))
-            && name
-                .as_ref()
-                .is_none_or(|name| origin.is_some_and(|it| it.name() == name.as_bytes()))
+        let has_level = |least| severity(record).is_some_and(|severity| severity >= least);
+        let has_name = |name: &String| origin.is_some_and(|it| it.name() == name.as_bytes());
+
+        level.is_none_or(has_level)
+            && name.as_ref().is_none_or(has_name)
             && self.matches_contents(record, origin)
             && self.search.as_mut().is_none_or(|search| search.matches(record, &mut self.decoder))
     }
@@ -195,12 +183,14 @@ impl Matcher {
         if !needles.iter().all(|needle| parts.iter().any(|part| needle.may_be_in(part))) {
             return false;
         }
+
         let is_from_host = origin.map(Origin::host) == host.as_deref().map(str::as_bytes);
         let own_host = own_host.as_ref().filter(|_| !is_from_host);
         let needs_fields = own_host.is_some() || !attributes.is_empty();
         if text.is_none() && !needs_fields {
             return true;
         }
+
         // With a JSON format, the message is a member of the value.
         let message =
             if value.starts_with(b"{") { self.decoder.decode(record).text } else { value };
@@ -210,6 +200,7 @@ impl Matcher {
         if !needs_fields {
             return true;
         }
+
         let mut fields = members(value);
         if message != value {
             fields.extend(members(message).fields());
@@ -217,6 +208,7 @@ impl Matcher {
         for (name, value) in record.headers() {
             fields.push(name, Value::String(value.unwrap_or_default()));
         }
+
         let severity = severity(record);
         attributes.iter().chain(own_host).all(|attribute| {
             attribute.is_built_in(message, severity) || attribute.is_in(fields.fields(), origin)
@@ -240,8 +232,8 @@ impl Selector for Matcher {
 }
 
 fn parse_pair(text: &str) -> Result<(String, String), String> {
-    let pair = text.split_once('=').ok_or("expected NAME=VALUE")?;
-    Ok((pair.0.to_owned(), pair.1.to_owned()))
+    let (name, value) = text.split_once('=').ok_or("expected NAME=VALUE")?;
+    Ok((name.to_owned(), value.to_owned()))
 }
 
 #[inline]

@@ -50,10 +50,12 @@ impl Search {
         let entry = decoder.decode(record);
         let mut strings = FieldsBuf::unbounded();
         let attributes = entry.fields.to_strings(&mut strings).pairs();
+
         line.clear();
         let time = UtcMillis(record.timestamp_ms);
         let named = attributes.map(|(name, value)| (name, Some(value)));
         line::append(line, time, entry.severity, entry.text, named);
+
         text.clear();
         text.extend_from_slice(line.as_bytes());
         push_line(text, entry.text);
@@ -61,6 +63,7 @@ impl Search {
         if let Some(value) = record.value.filter(|value| *value != entry.text) {
             push_line(text, value);
         }
+
         let mut members = FieldsBuf::unbounded();
         let _is_object = members.push_json_members(entry.text);
         for fields in [entry.fields, entry.resource, members.fields()] {
@@ -74,6 +77,7 @@ pub(super) fn needle(pattern: &str) -> Option<Needle> {
     if pattern.contains(|it| r"\+*?()|[]{}".contains(it)) {
         return None;
     }
+
     // A format may store an attribute under another name, and the time is stored as a number.
     let value = pattern.rsplit('=').next()?;
     let may_be_time = |word: &str| {

@@ -30,17 +30,21 @@ pub(crate) enum When {
 
 impl When {
     pub(crate) fn parse(text: &str) -> Result<Self, String> {
-        let day_time = || {
-            let found = DAY_TIMES.iter().find_map(|form| DateTime::strptime(form, text).ok());
-            found.or_else(|| Date::strptime(DAY, text).ok().map(DateTime::from))
-        };
-        let time = || TIMES.iter().find_map(|form| Time::strptime(form, text).ok());
         if let Ok(at) = text.parse::<Timestamp>() {
             return Ok(Self::At(at.as_millisecond()));
         }
-        let found = config::parse_duration(text).map(Self::Ago);
-        let found = found.or_else(|| day_time().map(Self::Day)).or_else(|| time().map(Self::Clock));
-        found.ok_or_else(|| {
+        if let Some(ago) = config::parse_duration(text) {
+            return Ok(Self::Ago(ago));
+        }
+        if let Some(local) = DAY_TIMES.iter().find_map(|form| DateTime::strptime(form, text).ok()) {
+            return Ok(Self::Day(local));
+        }
+        if let Ok(day) = Date::strptime(DAY, text) {
+            return Ok(Self::Day(day.into()));
+        }
+
+        let time = TIMES.iter().find_map(|form| Time::strptime(form, text).ok());
+        time.map(Self::Clock).ok_or_else(|| {
             format!(
                 "`{text}`: expected 02:00, \"2026-12-23 02:00\", 2026-12-23T02:00:00Z, 10m or 2d"
             )
@@ -61,6 +65,7 @@ impl When {
                 };
                 let day = zone.to_datetime(anchor).date();
                 let at = millis(day.to_datetime(time));
+
                 let moved = match from_ms {
                     Some(from) if at < from => day.tomorrow().ok(),
                     None if at > now_ms => day.yesterday().ok(),

@@ -139,6 +139,7 @@ impl Family {
             Kind::Gauge => "gauge",
             Kind::Histogram => "histogram",
         };
+
         // Writing into a string does not fail, here and below.
         let _infallible = writeln!(out, "# HELP {PREFIX}{family} {help}");
         let _infallible = writeln!(out, "# TYPE {PREFIX}{family} {kind}");

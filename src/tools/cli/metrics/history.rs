@@ -41,22 +41,26 @@ impl History {
     ) {
         let earlier = self.times.len();
         self.times.push_back(now);
+
         let values = page.families().iter();
         let values = values.flat_map(|family| family.values.iter().map(|one| (&family.name, one)));
         for (name, stored) in values {
             let Some(line) = line_of(name, stored) else { continue };
             let key = (name.clone(), line);
-            if self.lines.len() < LINES_MAX || self.lines.contains_key(&key) {
-                let line = self.lines.entry(key).or_default();
-                match line.get_mut(earlier) {
-                    Some(sum) => *sum += stored.value,
-                    None => {
-                        line.resize(earlier, f64::NAN);
-                        line.push_back(stored.value);
-                    }
+            if self.lines.len() >= LINES_MAX && !self.lines.contains_key(&key) {
+                continue;
+            }
+
+            let line = self.lines.entry(key).or_default();
+            match line.get_mut(earlier) {
+                Some(sum) => *sum += stored.value,
+                None => {
+                    line.resize(earlier, f64::NAN);
+                    line.push_back(stored.value);
                 }
             }
         }
+
         let is_over = self.times.len() > SAMPLES_MAX;
         if is_over {
             self.times.pop_front();
@@ -67,6 +71,7 @@ impl History {
                 line.pop_front();
             }
         }
+
         self.lines.retain(|_, line| line.iter().any(|value| !value.is_nan()));
         self.number_subjects();
     }
@@ -75,6 +80,7 @@ impl History {
         let subjects: BTreeSet<&str> =
             self.lines.keys().filter_map(|(_, line)| subject(line)).collect();
         self.numbers.retain(|subject, _| subjects.contains(subject.as_str()));
+
         let used: BTreeSet<usize> = self.numbers.values().copied().collect();
         let mut free = (0..).filter(|number| !used.contains(number));
         for subject in subjects {

@@ -79,15 +79,17 @@ pub(crate) fn serve_beside(
     if let Err(error) = &bound {
         service::error(&format!("cannot serve metrics on {address}: {}", address::explain(error)));
     }
+
     let listener = async move {
         loop {
             if let Ok(listener) = bound {
                 return listener;
             }
             tokio::time::sleep(address::RETRY_INTERVAL).await;
-            bound = TcpListener::bind(address)
-                .await
-                .inspect(|_| service::info(&format!("serving metrics on {address}")));
+            bound = TcpListener::bind(address).await;
+            if bound.is_ok() {
+                service::info(&format!("serving metrics on {address}"));
+            }
         }
     };
     start(runtime, listener, read)
@@ -102,8 +104,9 @@ fn start(
     listener: impl Future<Output = TcpListener> + Send + 'static,
     read: impl Fn() -> Page + Send + Sync + 'static,
 ) -> io::Result<()> {
-    let site = Site { read, clock: Clock::start(), history: Mutex::default() };
-    let (site, seats) = (Arc::new(site), Arc::new(Semaphore::new(CONNECTIONS_MAX)));
+    let site = Arc::new(Site { read, clock: Clock::start(), history: Mutex::default() });
+    let seats = Arc::new(Semaphore::new(CONNECTIONS_MAX));
+
     let body = move || {
         runtime.block_on(async {
             let listener = listener.await;
@@ -114,6 +117,7 @@ fn start(
                     tokio::time::sleep(history::INTERVAL).await;
                 }
             });
+
             while let Ok(seat) = seats.clone().acquire_owned().await {
                 let Ok((socket, _peer)) = listener.accept().await else {
                     tokio::time::sleep(PAUSE).await;
@@ -134,6 +138,7 @@ fn start(
             }
         });
     };
+
     thread::Builder::new().name("logdrive-metrics".to_owned()).spawn(body).map(|_detached| ())
 }
 
@@ -160,9 +165,10 @@ impl<R: Fn() -> Page> Site<R> {
             "/metrics" => {
                 let mut page = (self.read)();
                 own::add(&mut page);
-                match accepts_open_metrics(request) {
-                    true => (StatusCode::OK, OPEN_METRICS, page.text(Format::OpenMetrics)),
-                    false => (StatusCode::OK, TEXT, page.text(Format::Text)),
+                if accepts_open_metrics(request) {
+                    (StatusCode::OK, OPEN_METRICS, page.text(Format::OpenMetrics))
+                } else {
+                    (StatusCode::OK, TEXT, page.text(Format::Text))
                 }
             }
             "/ready" => match (self.read)().unready_causes.as_slice() {
@@ -174,6 +180,7 @@ impl<R: Fn() -> Page> Site<R> {
                 (StatusCode::NOT_FOUND, TEXT, "not found; metrics are at /metrics\n".to_owned())
             }
         };
+
         let mut response = Response::new(Full::new(Bytes::from(text)));
         *response.status_mut() = status;
         let headers = response.headers_mut();

@@ -21,7 +21,8 @@ fn cpu_seconds() -> Option<f64> {
     // The second field is a name in parentheses, which may hold spaces; user and system time are
     // the 14th and 15th.
     let mut fields = stat.rsplit_once(')')?.1.split_whitespace().skip(11);
-    let (user, system): (f64, f64) = (fields.next()?.parse().ok()?, fields.next()?.parse().ok()?);
+    let user: f64 = fields.next()?.parse().ok()?;
+    let system: f64 = fields.next()?.parse().ok()?;
     Some((user + system) / TICKS_PER_SECOND)
 }
 

@@ -39,33 +39,40 @@ pub(super) fn draw(
     now: Timestamp,
     lines: &[Line],
 ) -> String {
-    let Some((first, last)) = times.front().zip(times.back()).filter(|_| !lines.is_empty()) else {
+    let (Some(first), Some(last), [_, ..]) = (times.front(), times.back(), lines) else {
         return format!("<section><h2>{title}</h2><p>None in this period.</p></section>");
     };
+
     let span = last.since(*first).as_secs_f64().max(SECONDS_MIN);
     let (step, intervals) =
         scale(lines.iter().flat_map(|line| &line.values).copied().fold(1.0, f64::max));
     let x = |age: f64| RIGHT - (RIGHT - LEFT) * age / span;
     let y = |value: f64| BOTTOM - (BOTTOM - TOP) * value / (step * f64::from(intervals));
-    let (mut svg, mut legend) = (String::new(), String::new());
+
+    let mut svg = String::new();
     for value in (0..=intervals).map(|index| step * f64::from(index)) {
-        let (y, label) = (y(value), units::count(value));
+        let y = y(value);
+        let label = units::count(value);
         svg += &format!(
             "<path d=\"M{LEFT} {y:.1}H{RIGHT}\"/>\
              <text x=\"{LEFT}\" y=\"{y:.1}\" dx=\"-6\" dy=\"4\" text-anchor=\"end\">{label}</text>"
         );
     }
+
     let tick = TIME_STEPS
         .into_iter()
         .find(|tick| f64::from(*tick) * INTERVALS_MAX >= span)
         .unwrap_or(span as u32);
     for age in (now.as_second() % i64::from(tick)..=span as i64).step_by(tick as usize) {
-        let (x, label) = (x(age as f64), (now - SignedDuration::from_secs(age)).strftime("%T"));
+        let x = x(age as f64);
+        let label = (now - SignedDuration::from_secs(age)).strftime("%T");
         svg += &format!(
             "<path d=\"M{x:.1} {TOP}V{BOTTOM}\"/>\
              <text x=\"{x:.1}\" y=\"{BOTTOM}\" dy=\"17\" text-anchor=\"middle\">{label}</text>"
         );
     }
+
+    let mut legend = String::new();
     let mut uses = [0; COLOURS.len()];
     for line in lines {
         let colour = line.colour % COLOURS.len();
@@ -75,11 +82,13 @@ pub(super) fn draw(
             DASHES[uses[colour] % DASHES.len()]
         );
         uses[colour] += 1;
+
         let points = times.iter().zip(&line.values).filter(|(_, value)| !value.is_nan());
         let points: String = points
             .map(|(at, value)| format!("{:.1},{:.1} ", x(last.since(*at).as_secs_f64()), y(*value)))
             .collect();
         svg += &format!("<polyline points=\"{points}\" {stroke}/>");
+
         let sum = if line.sum.is_nan() { "-".to_owned() } else { units::count(line.sum) };
         legend += &format!(
             "<tr><td><svg width=\"24\" height=\"10\"><polyline points=\"0,5 24,5\" {stroke}/></svg> \
@@ -87,6 +96,7 @@ pub(super) fn draw(
             escaped(&line.name)
         );
     }
+
     format!(
         "<section><h2>{title}</h2><svg viewBox=\"{VIEW_BOX}\" role=\"img\" aria-label=\"{title}\">\
          {svg}</svg><table>{legend}</table></section>"

@@ -101,8 +101,12 @@ const CHARTS: &[Chart] = &[
 /// Returns the name of the chart line that a sample of the metric `name` belongs to, which is made
 /// of the sample's label values. Returns `None` if no chart shows the metric.
 pub(crate) fn line_of(name: &str, stored: &StoredSample) -> Option<String> {
-    let mut drawn = CHARTS.iter().flat_map(|chart| chart.metrics);
-    drawn.any(|(drawn, _)| *drawn == name).then(|| match stored.labels.as_slice() {
+    let is_drawn = CHARTS.iter().flat_map(|chart| chart.metrics).any(|(drawn, _)| *drawn == name);
+    if !is_drawn {
+        return None;
+    }
+
+    Some(match stored.labels.as_slice() {
         // A server's bytes are summed over all clients.
         [.., (_, address)] if name == OF_RECEIVERS => address.clone(),
         labels => {
@@ -116,6 +120,7 @@ pub(crate) fn line_of(name: &str, stored: &StoredSample) -> Option<String> {
 pub(crate) fn render(history: &History, page: &Page, wall_nanos: u64) -> String {
     let now = Timestamp::from_nanosecond(wall_nanos.into()).unwrap_or_default();
     let title = format!("logdrive on {}", escaped(&host::own_name().unwrap_or_default()));
+
     let has_data =
         |chart: &&Chart| chart.metrics.iter().any(|(name, _)| history.lines(name).next().is_some());
     let mut charts: String = CHARTS
@@ -126,12 +131,14 @@ pub(crate) fn render(history: &History, page: &Page, wall_nanos: u64) -> String 
     if charts.is_empty() {
         charts.push_str("<p>No logdrive processes found.</p>");
     }
+
     let content = match &page.table {
         Some(table) => table.html(),
         None => format!("<main>{charts}</main>"),
     };
     let note = if page.table.is_some() { "Times" } else { "Up to one hour of history; times" };
-    let (time, status) = (now.strftime("%F %T UTC"), status(page));
+    let time = now.strftime("%F %T UTC");
+    let status = status(page);
     format!(
         "<!DOCTYPE html><html lang=\"en\"><head><meta charset=\"utf-8\">\
          <meta name=\"viewport\" content=\"width=device-width\">\
@@ -158,6 +165,7 @@ fn status(page: &Page) -> String {
             escaped(change)
         );
     }
+
     // A server that refuses one topic is connected too, and must not look healthy.
     let is_flowing = page.problems.iter().all(|(kind, _)| *kind == ProblemKind::Degraded);
     let up_class = if is_flowing { "up" } else { "neutral" };
@@ -170,16 +178,17 @@ fn status(page: &Page) -> String {
     };
     let outputs = page.servers.iter().filter(|(address, _)| is_local(address)).map(server_badge);
     let servers = page.servers.iter().filter(|(address, _)| !is_local(address)).map(server_badge);
+
     let mut sources = BTreeMap::<&str, bool>::new();
     let families = page.families().iter().filter(|family| family.name == "source_up");
     for stored in families.flat_map(|family| &family.values) {
         let name = stored.labels.last().map_or("", |(_, value)| value);
         *sources.entry(name).or_default() |= stored.value > 0.0;
     }
-    let sources = sources.into_iter().map(|(name, is_up)| match is_up {
-        true => badge(up_class, name, "working"),
-        false => badge("down", name, "failed"),
+    let sources = sources.into_iter().map(|(name, is_up)| {
+        if is_up { badge(up_class, name, "working") } else { badge("down", name, "failed") }
     });
+
     for (title, badges) in [
         ("Servers", String::from_iter(servers)),
         ("Files and console", outputs.collect()),
@@ -230,6 +239,7 @@ fn lines(chart: &Chart, history: &History, page: &Page) -> Vec<Line> {
                     ("", only) | (only, "") => only.to_owned(),
                     (labels, word) => format!("{labels}: {word}"),
                 };
+
                 let values = match chart.shown {
                     Shown::Level => values.iter().copied().collect(),
                     Shown::Rate | Shown::TotalRate => rates(times, values),
@@ -242,6 +252,7 @@ fn lines(chart: &Chart, history: &History, page: &Page) -> Vec<Line> {
                 Line { name, values, sum, colour: history.number_of(labels).unwrap_or(index) }
             })
             .collect();
+
         if OF_COPIES.contains(metric) {
             of_figure = merge_namesakes(of_figure);
         }
@@ -250,6 +261,7 @@ fn lines(chart: &Chart, history: &History, page: &Page) -> Vec<Line> {
         }
         lines.extend(of_figure);
     }
+
     lines.retain(|line| chart.shown != Shown::Events || line.sum > 0.0);
     lines.sort_by(|one, other| other.sum.max(-1.0).total_cmp(&one.sum.max(-1.0)));
     lines.truncate(LINES_MAX);
@@ -277,13 +289,17 @@ fn merge_namesakes(lines: Vec<Line>) -> Vec<Line> {
 /// Returns a line whose `count` values are the sums of `lines` at each sample time, or `None` if
 /// `lines` is empty.
 fn total(name: &str, colour: usize, count: usize, lines: &[Line]) -> Option<Line> {
+    if lines.is_empty() {
+        return None;
+    }
+
     let sum_at = |place| {
         let values = lines.iter().map(|line: &Line| line.values[place]);
         let values: Vec<f64> = values.filter(|value: &f64| !value.is_nan()).collect();
         values.into_iter().reduce(|sum, value| sum + value).unwrap_or(f64::NAN)
     };
     let values: Vec<f64> = (0..count).map(sum_at).collect();
-    let sum = *values.last().filter(|_| !lines.is_empty())?;
+    let sum = *values.last()?;
     Some(Line { name: name.to_owned(), values, sum, colour })
 }
 

@@ -65,6 +65,7 @@ pub(super) fn check(
     if let Some(fix) = fix {
         return Err(format!("{reason}{fix}").into());
     }
+
     if matches!(api.paths, Paths::BaseAndIndex(_))
         && let Some(block) = index_block(probe, &head, &target)
     {
@@ -89,12 +90,14 @@ fn index_block(probe: &Probe<'_>, head: &Head, bulk_target: &str) -> Option<&'st
     if probe.settings.is_dated() {
         return None;
     }
+
     let index = format!("/{}", probe.settings.topic.to_ascii_lowercase());
     let base = bulk_target.split_once("/_bulk")?.0.trim_end_matches(&index);
     let target = format!("{base}{index}/_settings?flat_settings=true");
     let request = head.request("GET", &target, "application/json");
     let end = head.signing("GET", &target)(b"") + "\r\n";
     let response = exchange(&mut probe.connect().ok()?, request, end.as_bytes()).ok()?;
+
     let indices: Value = serde_json::from_slice(&response.body).ok()?;
     // An alias or data stream is writable as long as one of its indices is.
     let block = |index: &Value| BLOCKS.into_iter().find(|name| index["settings"][name] == "true");

@@ -9,6 +9,7 @@ pub(super) fn check(probe: &Probe<'_>, connection: &mut Connection) -> Result<Ve
     let mut session = settings.connect()(probe.connection_info(connection)?)?;
     let mut names = vec![settings.topic.as_str()];
     names.extend(settings.session.watermarks_topic.as_deref());
+
     let cluster = loop {
         match probe.next_event(connection, &mut *session)? {
             Event::Ready => {
@@ -26,10 +27,12 @@ pub(super) fn check(probe: &Probe<'_>, connection: &mut Connection) -> Result<Ve
             _ => {}
         }
     };
+
     let mut verdict = Verdict::default();
     if settings.target.scheme.routing == Routing::AnyServer {
         return Ok(verdict);
     }
+
     let name = &settings.topic;
     let topic = find(&cluster.topics, name)?;
     match &topic.state {
@@ -46,6 +49,7 @@ pub(super) fn check(probe: &Probe<'_>, connection: &mut Connection) -> Result<Ve
             return Err(format!("topic {name}: {cause}").into());
         }
     }
+
     if let Some(name) = &settings.session.watermarks_topic {
         check_watermarks(find(&cluster.topics, name)?)?;
     }

@@ -7,6 +7,7 @@ pub(super) fn check(findings: &mut Findings, place: &LocalTarget) {
     if let Err(error) = place.probe() {
         return findings.bad(format!("{place} is not writable: {error}"));
     }
+
     let system = match place {
         LocalTarget::File(path) => path.parent().and_then(file_system),
         LocalTarget::Stdout | LocalTarget::Stderr => None,

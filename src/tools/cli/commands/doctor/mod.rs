@@ -117,8 +117,10 @@ pub(crate) fn run(arguments: &Arguments) -> Result<Outcome, Box<dyn Error>> {
     let url = arguments.url.clone();
     let target = Target::new(url.unwrap_or(NOWHERE.to_owned()), arguments.set.clone());
     let config = target.config_with_destinations(&DEFAULTS, None)?;
+
     let mut findings = Findings::default();
     check_clock(&mut findings);
+
     let mut is_stopping = None;
     let additional = config.additional_destinations()?;
     let main = (if additional.is_empty() { "" } else { "main" }, config.main_destination());
@@ -128,6 +130,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<Outcome, Box<dyn Error>> {
         }
         findings.append(check_destination(config, arguments, &mut is_stopping)?);
     }
+
     stdio::print(&findings.text)?;
     Ok(if findings.is_ill { Outcome::Bad } else { Outcome::Good })
 }
@@ -137,7 +140,9 @@ fn check_destination(
     arguments: &Arguments,
     is_stopping: &mut Option<Arc<AtomicBool>>,
 ) -> Result<Findings, Box<dyn Error>> {
-    let (settings, mut findings) = (config.settings()?, Findings::default());
+    let settings = config.settings()?;
+    let mut findings = Findings::default();
+
     check_directories(&mut findings, &settings);
     if let Some(place) = &settings.local.place {
         local::check(&mut findings, place);
@@ -154,11 +159,15 @@ fn check_destination(
             findings.note("no record was written; add --send to test write permission");
         }
     }
+
     check_processes(&mut findings, &settings, arguments.url.is_some());
-    let configs = match findings.doubted.is_empty() {
-        true => vec![Ok(config)],
-        false => findings.doubted.iter().map(|host| config.for_host(host.clone())).collect(),
+
+    let configs = if findings.doubted.is_empty() {
+        vec![Ok(config)]
+    } else {
+        findings.doubted.iter().map(|host| config.for_host(host.clone())).collect()
     };
+
     // Until a client has files to delete, a signal may simply end the command.
     let is_stopping = match is_stopping {
         Some(flag) => flag,
@@ -189,29 +198,22 @@ fn check_client(
     config.set("name", &format!("{CLIENT_PREFIX}{nonce:016x}"))?;
     config.set("level", "trace")?;
     config.make_temporary();
+
     // A client connects as soon as it starts. Without a URL, it gets a listener of ours.
-    let sink = arguments.url.is_none().then(|| TcpListener::bind("127.0.0.1:0")).transpose()?;
+    let sink = if arguments.url.is_none() { Some(TcpListener::bind("127.0.0.1:0")?) } else { None };
     if let Some(sink) = &sink {
         config.set("url", &format!("receivers://{}/doctor", sink.local_addr()?))?;
     }
     if !arguments.send {
         config.set("topic.auto_create", "false")?;
     }
+
     let SlotDirs { ring, spool, name, .. } = SlotDirs::of(&config.settings()?);
     let missing: BTreeSet<&Path> =
         ring.ancestors().chain(spool.ancestors()).filter(|dir| !dir.exists()).collect();
-    let opened = Client::start_with(&config, vec![Box::new(EmptySource)]).map(|client| {
-        check_crash_safety(findings, &client.main_health().problems);
-        if arguments.send {
-            send(findings, &client, arguments.within, is_stopping);
-        }
-        let _undelivered = client.clone().close(CLOSE_DEADLINE);
-        if arguments.send
-            && let Some(refusal) = client.main_health().notices.get(&Notice::NoWatermarks)
-        {
-            findings.bad(refusal);
-        }
-    });
+
+    let checked = open_and_check(findings, &config, arguments, is_stopping);
+
     for dir in [ring.join(&name), spool.join(&name)].iter().filter(|dir| dir.exists()) {
         if let Err(error) = fs::remove_dir_all(dir) {
             findings.note(format!("cannot delete {}: {error}", dir.display()));
@@ -221,16 +223,40 @@ fn check_client(
         // This fails if another process has started to use the directory.
         let _in_use = fs::remove_dir(dir);
     }
-    Ok(opened?)
+    checked
+}
+
+/// Opens a client, checks it and closes it.
+fn open_and_check(
+    findings: &mut Findings,
+    config: &Config,
+    arguments: &Arguments,
+    is_stopping: &AtomicBool,
+) -> Result<(), Box<dyn Error>> {
+    let client = Client::start_with(config, vec![Box::new(EmptySource)])?;
+    check_crash_safety(findings, &client.main_health().problems);
+    if arguments.send {
+        send(findings, &client, arguments.within, is_stopping);
+    }
+
+    let _undelivered = client.clone().close(CLOSE_DEADLINE);
+    if arguments.send
+        && let Some(refusal) = client.main_health().notices.get(&Notice::NoWatermarks)
+    {
+        findings.bad(refusal);
+    }
+    Ok(())
 }
 
 /// For an HTTP output, adds a note with the payload format and request path that follow from the
 /// URL. Query parameters are listed without their values, which may be secret.
 fn describe_request(findings: &mut Findings, settings: &Settings) {
     let Some(api) = settings.target.scheme.api else { return };
-    let (topic, request) = (&settings.topic, &settings.http.request);
+    let topic = &settings.topic;
+    let request = &settings.http.request;
     let payload = (api.probe.describe)(topic);
     let path = request.path.clone().unwrap_or_else(|| api.path(topic));
+
     let names = request.query.split('&').filter_map(|pair| Some(pair.split_once('=')?.0));
     let names = Vec::from_iter(names).join(", ");
     let query = if names.is_empty() { names } else { format!(", with query parameters [{names}]") };
@@ -254,18 +280,23 @@ fn check_directories(findings: &mut Findings, settings: &Settings) {
         return findings
             .bad(format!("cannot access {}; set ring.dir to another directory", rings.display()));
     };
-    let (place, free) = (rings.display(), system.free_bytes / MEBIBYTE);
-    match (system.is_tmpfs(), system.free_bytes < TMPFS_FREE_BYTES_MIN) {
-        (true, false) => findings.good(format!("rings in {place}: {free} MiB free")),
-        (_, true) => findings.bad(format!(
+
+    let place = rings.display();
+    let free = system.free_bytes / MEBIBYTE;
+    if system.free_bytes < TMPFS_FREE_BYTES_MIN {
+        findings.bad(format!(
             "rings in {place}: only {free} MiB free, {} MiB needed; use --shm-size=256m in \
              Docker, or an emptyDir with medium: Memory in Kubernetes",
             TMPFS_FREE_BYTES_MIN / MEBIBYTE
-        )),
-        (false, false) => findings.note(format!(
+        ));
+    } else if system.is_tmpfs() {
+        findings.good(format!("rings in {place}: {free} MiB free"));
+    } else {
+        findings.note(format!(
             "rings in {place}: not on tmpfs, so log calls may stall; set ring.dir to a tmpfs"
-        )),
+        ));
     }
+
     match &settings.spool.dir {
         None => {
             findings.note(
@@ -297,6 +328,7 @@ fn compare_quota(findings: &mut Findings, settings: &Settings, dir: &Path, syste
         None if system.is_tmpfs() => return findings.good(place),
         None => volume.spool_bytes(settings.spool.segment_bytes),
     };
+
     let text = format!("{place}, quota {} MiB", quota / MEBIBYTE);
     if quota > volume.total_bytes {
         let size = volume.total_bytes / MEBIBYTE;
@@ -326,7 +358,9 @@ fn check_crash_safety(findings: &mut Findings, problems: &[Problem]) {
     if hazards.is_empty() {
         findings.good("accepted records survive kill -9");
     }
-    hazards.iter().for_each(|problem| findings.bad(&problem.message));
+    for problem in hazards {
+        findings.bad(&problem.message);
+    }
 }
 
 /// Reports what a new connection cannot show, such as another topic that is blocked.
@@ -336,17 +370,20 @@ fn check_processes(findings: &mut Findings, settings: &Settings, has_url: bool) 
             findings.note(warning.message);
         }
     }
+
     let destination = has_url.then(|| Destination::from(settings).id());
     for process in Processes::new(settings.ring.dir.as_slice()).refresh() {
         if has_url && process.destination.as_ref().map(Destination::id) != destination {
             continue;
         }
+
         let pid = process.pid.map(|pid| format!(" (PID {pid})")).unwrap_or_default();
         for problem in &process.problems {
             let text = format!("process {}{pid}: {}", process.name, problem.sentence());
-            match has_url && problem.delay.is_some() {
-                true => findings.bad(text),
-                false => findings.note(text),
+            if has_url && problem.delay.is_some() {
+                findings.bad(text);
+            } else {
+                findings.note(text);
             }
         }
     }
@@ -354,6 +391,7 @@ fn check_processes(findings: &mut Findings, settings: &Settings, has_url: bool) 
 
 fn send(findings: &mut Findings, client: &Client, timeout: Duration, is_stopping: &AtomicBool) {
     client.info("logdrive doctor: test record");
+
     let clock = Clock::start();
     let deadline = clock.moment().after(timeout);
     let mut flushed = client.flush(POLL_INTERVAL);
@@ -361,6 +399,7 @@ fn send(findings: &mut Findings, client: &Client, timeout: Duration, is_stopping
     while flushed.is_err() && clock.moment() < deadline && !is_stopping.load(Ordering::Relaxed) {
         flushed = client.flush(POLL_INTERVAL);
     }
+
     let stats = client.stats();
     match flushed {
         _ if stats.lost_total() > 0 => {

@@ -33,7 +33,10 @@ pub(super) struct Check<'a> {
 impl Check<'_> {
     pub(super) fn run(&self, findings: &mut Findings) -> Result<()> {
         let (keyring, mut servers) = self.discover(findings)?;
-        let (mut checked, mut advertisers) = (0, BTreeMap::new());
+
+        let mut checked = 0;
+        // For the index of each advertised server, the server that has advertised it.
+        let mut advertisers = BTreeMap::new();
         while checked < servers.len() {
             let results: Vec<_> = thread::scope(|scope| {
                 let next = servers[checked..].iter().take(THREADS_MAX);
@@ -41,6 +44,7 @@ impl Check<'_> {
                     next.map(|server| scope.spawn(|| self.server(&keyring, server))).collect();
                 threads.into_iter().map(|thread| thread.join()).collect()
             });
+
             for result in results {
                 let (mut found, brokers) = result.map_err(|_| "a server check panicked")?;
                 let name = authority(&servers[checked].0, servers[checked].1);
@@ -52,6 +56,7 @@ impl Check<'_> {
                          advertised.listeners, or a receiver's --advertise"
                     ));
                 }
+
                 findings.append(found);
                 checked += 1;
                 for broker in brokers {
@@ -68,11 +73,13 @@ impl Check<'_> {
     /// Returns the credentials and the servers to check, including standby hosts. Waits up to the
     /// timeout for an issuer of credentials and service discovery, if they are configured.
     fn discover(&self, findings: &mut Findings) -> Result<(Keyring, Vec<Server>)> {
-        let (mut poller, clock) = (Poller::new()?, Clock::start());
+        let mut poller = Poller::new()?;
+        let clock = Clock::start();
         let deadline = clock.moment().after(self.timeout);
         let mut watch = CredentialReloader::start(self.settings, poller.waker())?;
         let mut hosts = Hosts::new(self.settings);
         hosts.start(self.settings, poller.waker());
+
         let mut is_listed = self.settings.transport.discovery == Discovery::Hosts;
         while clock.moment() < deadline && watch.failures() == 0 {
             watch.poll(clock.moment());
@@ -82,16 +89,19 @@ impl Check<'_> {
             }
             poller.wait(Some(POLL_INTERVAL), drop)?;
         }
-        let cause = |text: &str| if text.is_empty() { "timed out" } else { text }.to_owned();
+
         let Some(keyring) = watch.keyring().cloned() else {
             watch.stop_waiting();
             self.explain_login(findings, watch.failure());
             return Err(format!("cannot log in: {}", watch.last_failure()).into());
         };
+
         let primaries = hosts.endpoints();
         if !is_listed {
+            let failure = hosts.last_failure();
+            let cause = if failure.is_empty() { "timed out" } else { &failure };
             let report = if primaries.is_empty() { Findings::bad } else { Findings::note };
-            report(findings, format!("discovery failed: {}", cause(&hosts.last_failure())));
+            report(findings, format!("discovery failed: {cause}"));
         }
         let primaries = primaries.into_iter().map(|endpoint| (endpoint.host, endpoint.port));
         Ok((keyring, primaries.chain(self.settings.standby()).collect()))
@@ -99,9 +109,11 @@ impl Check<'_> {
 
     fn server(&self, keyring: &Keyring, (host, port): &Server) -> (Findings, Vec<Server>) {
         let Self { settings, timeout, sends } = *self;
-        let (mut findings, mut brokers) = (Findings::default(), Vec::new());
+        let mut findings = Findings::default();
+        let mut brokers = Vec::new();
         let proxy = settings.proxy.route.proxy_for(host, *port);
         let addresses = resolve(&mut findings, proxy.unwrap_or((host, *port)));
+
         let mut unreachable = Vec::new();
         for &address in &addresses {
             let label = match proxy {
@@ -109,28 +121,41 @@ impl Check<'_> {
                 None => address.to_string(),
             };
             let probe = Probe { settings, keyring, server: (host, *port), address, timeout };
-            match probe.connect().map(|mut connection| request(&probe, &mut connection)) {
-                Err(error) => unreachable.push(format!("{label}: {error}")),
-                Ok(Err(error)) => findings.bad(format!("{label}: {error}")),
-                Ok(Ok(verdict)) => {
-                    match verdict.doubt {
-                        None => findings
-                            .good(format!("connected to {label} for topic {}", settings.topic)),
-                        Some(doubt) if sends => {
-                            findings.note(format!("{label}: {doubt}"));
-                            findings.doubted.insert((host.clone(), *port));
-                        }
-                        Some(doubt) => findings.bad(format!("{label}: {doubt}; test with --send")),
-                    }
-                    verdict.note.iter().for_each(|note| findings.note(format!("{label}: {note}")));
-                    brokers.extend(verdict.brokers);
+            let mut connection = match probe.connect() {
+                Ok(connection) => connection,
+                Err(error) => {
+                    unreachable.push(format!("{label}: {error}"));
+                    continue;
                 }
+            };
+            let verdict = match request(&probe, &mut connection) {
+                Ok(verdict) => verdict,
+                Err(error) => {
+                    findings.bad(format!("{label}: {error}"));
+                    continue;
+                }
+            };
+
+            match verdict.doubt {
+                None => findings.good(format!("connected to {label} for topic {}", settings.topic)),
+                Some(doubt) if sends => {
+                    findings.note(format!("{label}: {doubt}"));
+                    findings.doubted.insert((host.clone(), *port));
+                }
+                Some(doubt) => findings.bad(format!("{label}: {doubt}; test with --send")),
             }
+            if let Some(note) = verdict.note {
+                findings.note(format!("{label}: {note}"));
+            }
+            brokers.extend(verdict.brokers);
         }
+
         // A name often has an IPv6 address on which its server does not listen.
         let is_down = unreachable.len() == addresses.len();
         let report = if is_down { Findings::bad } else { Findings::note };
-        unreachable.into_iter().for_each(|failure| report(&mut findings, failure));
+        for failure in unreachable {
+            report(&mut findings, failure);
+        }
         if is_down {
             self.suggest_proxy(&mut findings, host, *port);
         }
@@ -174,6 +199,7 @@ fn resolve(findings: &mut Findings, server: (&str, u16)) -> Vec<SocketAddr> {
         findings.bad(format!("cannot resolve {host}: {error}; check the URL and /etc/resolv.conf"));
         Vec::new()
     });
+
     if !addresses.is_empty() && host.parse::<IpAddr>().is_err() {
         let list = Vec::from_iter(addresses.iter().map(|address| address.ip().to_string()));
         findings.good(format!("{host} resolves to {}", list.join(", ")));
@@ -194,8 +220,8 @@ fn request(probe: &Probe<'_>, connection: &mut Connection) -> Result<Verdict> {
 /// connection and expects the server to close its side without sending data.
 fn syslog(connection: &mut Connection) -> Result<Verdict> {
     connection.shutdown()?;
-    match connection.read()?.is_empty() {
-        true => Ok(Verdict::default()),
-        false => Err("the server sent unexpected data".into()),
+    if !connection.read()?.is_empty() {
+        return Err("the server sent unexpected data".into());
     }
+    Ok(Verdict::default())
 }

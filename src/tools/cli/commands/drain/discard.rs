@@ -1,8 +1,5 @@
 //! `logdrive drain --discard`: drops the records of orphans, offers the loss reports to their
 //! destinations, and leaves any that are not taken to the next run.
-//!
-//! If the destination does not take the loss report within 5 seconds, the next run sends it to its
-//! own destination, unless the command is repeated.
 
 use std::collections::BTreeSet;
 use std::error::Error;
@@ -44,6 +41,7 @@ pub(super) fn run(
             }
             continue;
         }
+
         if slot.has_missing_files() {
             let service = slot.service();
             report::remark(&format!(
@@ -63,9 +61,11 @@ pub(super) fn run(
         }
         slots += 1;
     }
+
     let deadline = arguments.deadline.unwrap_or(REPORT_DEADLINE);
     let delivered = deliver(arguments, jobs, Some(deadline), &mut Attempts::new())?;
     given_up.extend(delivered.instances);
+
     let mut untold = BTreeSet::new();
     for slot in arguments.find(false)?.iter().filter(|slot| given_up.contains(&slot.instance)) {
         if !slot.has_unreported_losses() {
@@ -76,8 +76,10 @@ pub(super) fn run(
             untold.insert(slot.destination_name().unwrap_or_default());
         }
     }
+
     if slots > 0 && !arguments.json {
-        let (slots, records) = (counted(slots, "slot"), counted(records, "record"));
+        let slots = counted(slots, "slot");
+        let records = counted(records, "record");
         report::remark(&format!("{slots}: {records} discarded and lost"));
     }
     for destination in untold {
@@ -86,6 +88,7 @@ pub(super) fn run(
              destination, unless another --discard gives it up too"
         ));
     }
+
     let mut summary = delivered.summary;
     summary.stored = 0;
     summary.add_dropped(DropReason::Discarded, records);

@@ -96,7 +96,7 @@ impl Arguments {
     /// Returns whether the directory has no spool of the named service, and so is taken for its
     /// ring directory. Records are never discarded outside the directory.
     fn is_ring_directory(&self) -> Result<bool, Box<dyn Error>> {
-        let Some((dir, name)) = self.dir.as_ref().zip(self.name.as_ref()) else { return Ok(false) };
+        let (Some(dir), Some(name)) = (&self.dir, &self.name) else { return Ok(false) };
         let has_spool = finder::slots_in(dir)?.iter().any(|slot| finder::has_name(slot, name));
         Ok(!has_spool && !self.discard)
     }
@@ -122,10 +122,8 @@ impl Arguments {
     }
 
     fn names(&self, slot: &FoundSlot) -> bool {
-        self.name.as_ref().is_none_or(|name| match self.is_for_directory() {
-            true => slot.name == *name,
-            false => finder::has_name(slot, name),
-        })
+        let Some(name) = &self.name else { return true };
+        if self.is_for_directory() { slot.name == *name } else { finder::has_name(slot, name) }
     }
 
     fn selects(&self, slot: &FoundSlot) -> bool {
@@ -138,11 +136,12 @@ impl Arguments {
 
     /// Returns the name whose spools `--to` redirects, of those in `selected`.
     fn redirected_name(&self, selected: &[FoundSlot]) -> Option<String> {
-        let name = self.name.clone().filter(|_| self.to.is_some())?;
+        let (Some(name), Some(_)) = (self.name.clone(), &self.to) else { return None };
         let is_exact = self.from.is_some() && selected.iter().any(|slot| slot.name == name);
         if is_exact || selected.iter().all(|slot| slot.name == name) {
             return Some(name);
         }
+
         let orphans = selected.iter().filter(|slot| slot.owner == Owner::Dead);
         let with_records = orphans.filter(|slot| report::records_in(slot) > 0);
         let mut names = BTreeSet::from_iter(with_records.map(|slot| slot.name.clone()));
@@ -173,24 +172,29 @@ pub(crate) fn run(arguments: &Arguments) -> Result<Outcome, Box<dyn Error>> {
     let is_ring_directory = arguments.is_ring_directory()?;
     let (mut selected, of_others): (Vec<_>, Vec<_>) =
         arguments.find(is_ring_directory)?.into_iter().partition(|slot| arguments.selects(slot));
+
     let mut to = None;
     if let Some(url) = &arguments.to {
         // A bad option is a usage error, even if there is nothing to drain.
         let config = plan::client_config(url, &arguments.set, arguments.dir.as_deref())?;
         to = Some(Destination::from(&config.settings()?));
     }
+
     let lost_rings = report::lost_rings(&selected, to.as_ref());
     let has_lost_files = selected.iter().any(|it| it.has_lost_spool() || it.has_missing_files());
     let redirected = arguments.redirected_name(&selected);
     if let Some(name) = &redirected {
         selected.retain(|slot| slot.name == *name);
     }
+
     let mut attempts = Attempts::new();
     let jobs = jobs(arguments, &selected, redirected.is_some(), &mut attempts)?;
-    let mut summary = match arguments.discard {
-        true => discard::run(arguments, &selected, &jobs, &mut attempts)?,
-        false => deliver(arguments, &jobs, arguments.deadline, &mut attempts)?.summary,
+    let mut summary = if arguments.discard {
+        discard::run(arguments, &selected, &jobs, &mut attempts)?
+    } else {
+        deliver(arguments, &jobs, arguments.deadline, &mut attempts)?.summary
     };
+
     let mut after = arguments.find(is_ring_directory)?;
     after.retain(|it| arguments.selects(it) && redirected.iter().all(|name| *name == it.name));
     after.retain(|it| !(arguments.discard && it.notes.is_discarded));
@@ -198,6 +202,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<Outcome, Box<dyn Error>> {
     let missed = missed::report(arguments, &selected, &after);
     // The deadline may pass before all slots are opened, so their files are counted too.
     summary.stored = summary.stored.max(remaining.records);
+
     let count = |is: fn(&Owner) -> bool| selected.iter().filter(|it| is(&it.owner)).count() as u64;
     let slots = SlotsJson {
         dead: count(|owner| *owner == Owner::Dead),
@@ -206,9 +211,8 @@ pub(crate) fn run(arguments: &Arguments) -> Result<Outcome, Box<dyn Error>> {
         lost_rings,
         alive_records: remaining.running_records,
     };
-    let is_waiting = remaining.running_records > 0 && arguments.counts_running();
-    let is_drained =
-        remaining.slots == 0 && slots.unknown == 0 && !is_waiting && missed != Missed::Wanted;
+    let has_unknown_owners = slots.unknown > 0;
+
     let is_empty = selected.is_empty() && after.is_empty() && missed == Missed::Nothing;
     if is_empty && (!arguments.json || arguments.dir.is_none()) {
         stdio::remark(format_args!("{}", nothing(arguments, &of_others)));
@@ -220,6 +224,10 @@ pub(crate) fn run(arguments: &Arguments) -> Result<Outcome, Box<dyn Error>> {
     {
         stdio::remark(format_args!("{}: {}", counted(slots.dead, "slot"), summary.text()));
     }
+
+    let is_waiting = remaining.running_records > 0 && arguments.counts_running();
+    let has_leftovers = remaining.slots > 0 || has_unknown_owners || missed == Missed::Wanted;
+    let is_drained = !has_leftovers && !is_waiting;
     Ok(if is_drained && !has_lost_files { summary.outcome() } else { Outcome::Bad })
 }
 
@@ -235,16 +243,21 @@ fn jobs<'a>(
     for slot in selected.iter().filter(|slot| slot.owner == Owner::Dead) {
         let is_given =
             arguments.is_for_directory() && arguments.dir.as_deref() == Some(slot.spool_root());
-        if let Some(why) = plan::obstacle(slot).filter(|_| !is_given) {
+        if let Some(why) = plan::obstacle(slot)
+            && !is_given
+        {
             attempts.insert(slot.instance, Attempt::Failed(why));
             continue;
         }
         orphans.push(slot);
     }
+
     // The destinations of one client have the same records, possibly redacted differently.
     let is_redirected = |slot: &FoundSlot| {
-        is_chosen || arguments.name.is_none() && (slot.client.is_none() || arguments.from.is_some())
+        let is_unambiguous = slot.client.is_none() || arguments.from.is_some();
+        is_chosen || (arguments.name.is_none() && is_unambiguous)
     };
+
     let mut jobs = Vec::new();
     for group in plan::groups(&orphans, arguments.to.is_none()) {
         let config = match &arguments.to {
@@ -281,6 +294,7 @@ fn deliver(
     let clock = Clock::start();
     let start = clock.moment();
     let mut delivered = Delivered::default();
+
     for together in jobs.chunks(if arguments.to.is_some() { 1 } else { CLIENTS_MAX }) {
         let mut clients = Vec::new();
         for Job { config, group } in together {
@@ -291,6 +305,7 @@ fn deliver(
                 Err(error) => note(attempts, group, &Attempt::Failed(error.to_string())),
             }
         }
+
         for client in clients {
             let used = clock.moment().since(start);
             delivered.instances.extend(InstanceId::parse(&client.stats().instance));

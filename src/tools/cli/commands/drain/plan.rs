@@ -25,7 +25,9 @@ pub(super) fn groups<'a>(orphans: &[&'a FoundSlot], by_url: bool) -> Vec<Vec<&'a
         let url = by_url.then_some((&slot.notes.url, &slot.destination));
         (&slot.name, slot.spool_root(), url)
     };
-    let (mut rest, mut groups) = (orphans.to_vec(), Vec::new());
+
+    let mut rest = orphans.to_vec();
+    let mut groups = Vec::new();
     while let Some(&first) = rest.first() {
         groups.push(rest.extract_if(.., |slot| key(slot) == key(first)).collect());
     }
@@ -47,6 +49,7 @@ pub(super) fn obstacle(slot: &FoundSlot) -> Option<String> {
     if !root.is_dir() {
         return Some(format!("{} is missing; mount or create it", finder::shown(root)));
     }
+
     let mut dirs = [&slot.spool_dir, &slot.ring_dir].into_iter().flat_map(|dir| dir.metadata());
     let user = dirs.find(|dir| dir.uid() != effective_user())?.uid();
     Some(format!("it belongs to user {user}; run this command as that user"))
@@ -79,6 +82,8 @@ fn stored_url(slot: &FoundSlot) -> Option<StoredUrl> {
     if let Some(line) = &slot.notes.url {
         return stored_url::parse(line);
     }
+
+    // The topic is that of the first batch.
     let mut topic = DEFAULT_TOPIC.to_owned();
     let _stopped = spool::for_each_batch(&slot.spool_dir, slot.instance, &mut |batch| {
         batch.topic.clone_into(&mut topic);
@@ -106,6 +111,7 @@ pub(super) fn to_url(
     if let Some(slot) = group.iter().find(|slot| !slot.spool_dir.exists()) {
         config.set("ring.dir", &slot.ring_root().to_string_lossy())?;
     }
+
     let redirected = group.iter().filter(|slot| is_redirected(slot));
     redirect(
         &mut config,

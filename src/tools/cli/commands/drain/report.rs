@@ -65,7 +65,8 @@ pub(super) fn remaining(slots: &[FoundSlot], attempts: &Attempts) -> Remaining {
                 let records = records_in(slot);
                 remaining.running_records += records;
                 let pid = slot.owner_name.as_deref().and_then(|owner| owner.split(' ').next());
-                let (pid, records) = (pid.unwrap_or("-"), counted(records, "record"));
+                let pid = pid.unwrap_or("-");
+                let records = counted(records, "record");
                 remark(&format!(
                     "skipped: {place}: its process is running (PID {pid}) and has {records} to \
                      deliver; see `logdrive top`, or stop it first"
@@ -79,6 +80,7 @@ pub(super) fn remaining(slots: &[FoundSlot], attempts: &Attempts) -> Remaining {
                 // A slot without records may still have loss reports to deliver.
                 let untried = matches!(attempt, Some(Attempt::Failed(_))).then_some(0);
                 let Some(records) = undrained_records(slot).or(untried) else { continue };
+
                 remaining.slots += 1;
                 remaining.records += records;
                 let why = why_undrained(slot, attempt, slots);
@@ -108,6 +110,7 @@ fn why_undrained(slot: &FoundSlot, attempt: Option<&Attempt>, slots: &[FoundSlot
                     " for {left}: use a TLS URL, or --set adoption.insecure_cleartext=true"
                 );
             }
+
             let is_rerouted = is_other_route(left, adopter.destination());
             if is_rerouted && is_ambiguous(slot, slots) {
                 let option = format!("adoption.former_hosts={}", left.places().join(","));
@@ -116,6 +119,7 @@ fn why_undrained(slot: &FoundSlot, attempt: Option<&Attempt>, slots: &[FoundSlot
                     " for another request path or tenant; to send them here, add {flag}"
                 );
             }
+
             let name = shell::flag("--name", &slot.name);
             let left = slot.destination_name().unwrap_or_default();
             let from = shell::flag("--from", &left);
@@ -129,6 +133,7 @@ fn why_undrained(slot: &FoundSlot, attempt: Option<&Attempt>, slots: &[FoundSlot
         }
         (Some(Attempt::Opened(_)) | None, _) => {}
     }
+
     match slot.unreadable_arena_bytes {
         Some(bytes) => format!(", and rings of {bytes} bytes that this version cannot read"),
         None if slot.has_unreported_losses() => {

@@ -84,15 +84,17 @@ pub(crate) fn run(arguments: &Arguments) -> Result<Outcome, Box<dyn Error>> {
     if arguments.dead_letters {
         return run_dead_letters(arguments, &dir);
     }
+
     let name = arguments.name.as_deref();
-    let finder = arguments.dir.is_none().then(|| {
-        let chosen = finder::variable(finder::SPOOL_VARIABLE).filter(|_| name.is_none());
-        chosen.map_or_else(|| Finder::for_service(name), |root| Finder::in_dirs(&[root]))
-    });
+    let finder = arguments.dir.is_none().then(|| default_finder(name));
     if name.is_none() && dir != slots::default_root() {
         announce(arguments, &dir);
     }
-    let all = finder.as_ref().map_or_else(|| finder::slots_in(&dir), |it| Ok(it.slots()))?;
+
+    let all = match &finder {
+        Some(finder) => finder.slots(),
+        None => finder::slots_in(&dir)?,
+    };
     let (slots, of_others): (Vec<_>, Vec<_>) =
         all.into_iter().partition(|slot| name.is_none_or(|name| finder::has_name(slot, name)));
     if slots.is_empty() {
@@ -103,29 +105,41 @@ pub(crate) fn run(arguments: &Arguments) -> Result<Outcome, Box<dyn Error>> {
             stdio::remark(format_args!("{}", finder.explain_nothing(name)));
         }
     }
+
     if arguments.records {
         let usual = if io::stdout().is_terminal() { Format::Line } else { Format::Text };
         let format = if arguments.json { Format::Json } else { arguments.format.unwrap_or(usual) };
         return records::print(slots, format);
     }
+
     let seen = Vec::from_iter(slots.into_iter().filter_map(read));
     if arguments.json {
         stdio::print(&as_json(&dir, &seen)?)?;
     } else {
         let mut roots = finder.as_ref().map_or(vec![&dir], Finder::roots);
         roots.retain(|root| name.is_none_or(|name| has_directory_of(root, name)));
-        let slots = match seen.is_empty() {
-            true => format!("{}: no slots\n", dir.display()),
-            false => as_text(arguments.dir.as_deref(), &seen)?,
+        let slots = if seen.is_empty() {
+            format!("{}: no slots\n", dir.display())
+        } else {
+            as_text(arguments.dir.as_deref(), &seen)?
         };
         stdio::print(&(slots + &dead_letters_text(&roots)?))?;
     }
+
     let is_good = seen.iter().all(|(slot, view)| {
         let is_whole = view.as_ref().is_ok_and(|view| view.problems.is_empty());
         let is_gone = slot.has_lost_spool() || slot.has_missing_files();
         is_whole && slot.unreadable_arena_bytes.is_none() && !is_gone
     });
     Ok(if is_good { Outcome::Good } else { Outcome::Bad })
+}
+
+/// Returns where to search if the user has passed no directory.
+fn default_finder(name: Option<&str>) -> Finder {
+    match finder::variable(finder::SPOOL_VARIABLE) {
+        Some(root) if name.is_none() => Finder::in_dirs(&[root]),
+        Some(_) | None => Finder::for_service(name),
+    }
 }
 
 /// Names the directory in which the search begins, unless the user has passed it.
@@ -142,6 +156,7 @@ fn run_dead_letters(arguments: &Arguments, dir: &Path) -> Result<Outcome, Box<dy
         let fix = "`logdrive spool --name NAME` shows it";
         return Err(format!("--dead-letters with --name needs the spool directory; {fix}").into());
     }
+
     announce(arguments, dir);
     let Some(to) = &arguments.to else { return dead_letters::list(dir, name, arguments.json) };
     let options = replay::Options {
@@ -187,12 +202,14 @@ fn as_text(dir: Option<&Path>, seen: &[Seen]) -> Result<String, std::fmt::Error>
             Owner::Dead => "owner dead".to_owned(),
             Owner::Unknown(error) => format!("owner unknown: {error}"),
         };
+
         let gap = if place > 0 { "\n" } else { "" };
         writeln!(out, "{gap}{}/{}: {owner}", line::plain(slot.name.as_bytes()), slot.instance)?;
         match view {
             Ok(view) => view_text(&mut out, view)?,
             Err(error) => writeln!(out, "  unreadable: {error}")?,
         }
+
         slot_text(&mut out, slot)?;
         if dir.is_none() {
             writeln!(out, "  in       {}", finder::shown(slot.spool_root()))?;
@@ -216,7 +233,10 @@ fn slot_text(out: &mut String, slot: &FoundSlot) -> std::fmt::Result {
     if let Some(bytes) = slot.unreadable_arena_bytes {
         writeln!(out, "  rings    {bytes} bytes that this version cannot read")?;
     }
-    if let Some(lost) = advice::lost_rings(&[slot]).filter(|_| slot.has_lost_rings()) {
+
+    if slot.has_lost_rings()
+        && let Some(lost) = advice::lost_rings(&[slot])
+    {
         writeln!(out, "  lost     {}", line::plain(lost.as_bytes()))?;
     }
     if slot.has_missing_files() {
@@ -226,6 +246,7 @@ fn slot_text(out: &mut String, slot: &FoundSlot) -> std::fmt::Result {
     if slot.has_unreported_losses() {
         writeln!(out, "  lost     some records; their loss reports wait for the destination")?;
     }
+
     if let Some(program) = &slot.notes.program {
         writeln!(out, "  program  {}", program.name())?;
     }
@@ -240,7 +261,8 @@ fn dead_letters_text(roots: &[&PathBuf]) -> Result<String, std::fmt::Error> {
     for root in roots {
         // Unreadable dead letters are reported by --dead-letters.
         if let Ok(count @ 1..) = dead_letters::count(root) {
-            let (letters, root) = (counted(count, "dead letter"), root.to_string_lossy());
+            let letters = counted(count, "dead letter");
+            let root = root.to_string_lossy();
             writeln!(
                 out,
                 "{letters}; see `logdrive spool {} --dead-letters`",
@@ -257,6 +279,7 @@ fn view_text(out: &mut String, view: &SpoolView) -> std::fmt::Result {
         view.oldest_ms.map_or(String::new(), |time| format!(", oldest {}", UtcMillis(time)));
     writeln!(out, "  waiting  {records} records in {batches} batches, {bytes} bytes{oldest}")?;
     writeln!(out, "  files    {}, {segment_bytes} bytes", counted(*segments, "segment"))?;
+
     for bound in &view.bound {
         let Bound { topic, partition, producer_id, epoch, .. } = bound;
         let Bound { first_sequence, last_sequence, batches, .. } = bound;
@@ -266,6 +289,7 @@ fn view_text(out: &mut String, view: &SpoolView) -> std::fmt::Result {
              epoch {epoch}, sequences {first_sequence} to {last_sequence}"
         )?;
     }
+
     if view.quarantined > 0 {
         writeln!(out, "  damaged  {} files in quarantine", view.quarantined)?;
     }

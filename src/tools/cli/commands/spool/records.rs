@@ -38,10 +38,13 @@ pub(super) fn print(mut slots: Vec<FoundSlot>, format: Format) -> Result<Outcome
 
 /// Prints the records in the spool and then those in the rings. Returns whether all were readable.
 fn print_slot(slot: &FoundSlot, printer: &mut Printer<impl Write>) -> Result<bool, Box<dyn Error>> {
-    let (mut is_whole, mut is_announced, mut scratch) = (true, false, Vec::new());
+    let mut is_whole = true;
+    let mut is_announced = false;
+    let mut scratch = Vec::new();
     let mut print = |batch: &PendingBatch<'_>| {
         // Several destinations each have a copy of a record, which would look like a duplicate.
-        if !std::mem::replace(&mut is_announced, true) {
+        if !is_announced {
+            is_announced = true;
             let to = slot.destination_name().map(|it| format!(" for {it}")).unwrap_or_default();
             let name = line::plain(slot.name.as_bytes());
             stdio::remark(format_args!("{name}/{}{to}:", slot.instance));
@@ -49,9 +52,11 @@ fn print_slot(slot: &FoundSlot, printer: &mut Printer<impl Write>) -> Result<boo
         is_whole &= print_batch(slot, batch, &mut scratch, printer)?;
         Ok::<_, Box<dyn Error>>(())
     };
+
     let is_spool_whole = spool::for_each_batch(&slot.spool_dir, slot.instance, &mut print)?;
     let are_rings_whole = preview::for_each_batch(slot, &mut print)?;
     printer.flush()?;
+
     is_whole &= is_spool_whole && are_rings_whole && slot.unreadable_arena_bytes.is_none();
     if !is_whole {
         let place = finder::shown(&slot.spool_dir);
@@ -69,24 +74,30 @@ fn print_batch(
 ) -> io::Result<bool> {
     let Ok(header) = Header::decode(batch.header) else { return Ok(false) };
     let Ok(records) = survey::uncompressed(&header, batch.body, scratch) else { return Ok(false) };
+
     let partition = TopicPartition { topic: batch.topic.to_owned(), partition: 0 };
     let file = SourceFile { path: slot.spool_dir.clone(), partition, is_last: true };
     let owner = Owner::Ours { instance: slot.instance, first_record: batch.first_record };
     let mut entry = Entry { file: 0, position: 0, index: 0, count: 0, owner };
-    let (mut origin, mut start) = (None, 0);
+
+    let mut origin = None;
+    let mut start = 0;
     let mut pending = batch.pending.iter().peekable();
     for (index, view) in (0..).zip(RecordIter::new(&header, records)) {
         let Ok(view) = view else { return Ok(false) };
         // A relay's spool has the records of other instances.
         if let Some(identity) = batch::identity(&view) {
-            let (instance, first_record) = (identity.instance, identity.first_record);
-            entry.owner = Owner::Ours { instance, first_record };
-            (origin, start) = (Origin::of(&view), index);
+            entry.owner =
+                Owner::Ours { instance: identity.instance, first_record: identity.first_record };
+            origin = Origin::of(&view);
+            start = index;
         }
+
         let in_spool = batch.first_record.saturating_add(u64::from(index));
         while pending.next_if(|range| range.end <= in_spool).is_some() {}
         if pending.peek().is_some_and(|range| range.contains(&in_spool)) {
-            let (number, offset) = (index - start, in_spool.cast_signed());
+            let number = index - start;
+            let offset = in_spool.cast_signed();
             let record = CataloguedRecord { file: &file, entry: &entry, number, offset, view };
             printer.print(&record, origin)?;
         }

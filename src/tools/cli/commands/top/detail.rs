@@ -48,6 +48,7 @@ pub(crate) fn lines(row: &Row) -> Vec<String> {
             lines.push(failure.clone());
         }
     }
+
     lines.extend(process.unread.iter().flat_map(files));
     let is_local = process.destination.as_ref().is_some_and(Destination::is_local);
     lines.extend(receivers(
@@ -73,18 +74,23 @@ fn by_reason(title: &str, counts: &Counts) -> Option<String> {
 fn answers(answers: &Counts) -> Option<String> {
     let batches = ANSWER_SECONDS.map(|bound| (bound, answers.get(bound).copied().unwrap_or(0)));
     let all: u64 = batches.iter().map(|(_, batches)| batches).sum();
+    if all == 0 {
+        return None;
+    }
+
     let within = |share: f64| {
         let mut sum = 0;
-        let is_reached = |(_, batches): &&(&str, u64)| {
-            sum += batches;
-            sum as f64 >= share * all as f64
-        };
-        match batches.iter().find(is_reached)?.0 {
-            "+Inf" => Some("more than 10 s".to_owned()),
-            seconds => Some(format!("up to {seconds} s")),
+        for (bound, count) in batches {
+            sum += count;
+            if sum as f64 >= share * all as f64 {
+                return Some(match bound {
+                    "+Inf" => "more than 10 s".to_owned(),
+                    seconds => format!("up to {seconds} s"),
+                });
+            }
         }
+        None
     };
-    (all > 0).then_some(())?;
     Some(format!("acknowledgement latency: p50 {}, p99 {}", within(0.5)?, within(0.99)?))
 }
 
@@ -94,6 +100,7 @@ fn files(unread: &UnreadFiles) -> Vec<String> {
     if files == 0 {
         return Vec::new();
     }
+
     let mut lines =
         vec![format!("tailing {files} files, {} bytes unread", units::count(bytes as f64))];
     for file in &unread.largest {
@@ -110,6 +117,7 @@ fn receivers(
     if receivers.is_empty() {
         return Vec::new();
     }
+
     let bytes: u64 = receivers.iter().map(|one| one.bytes).sum();
     let mut lines = vec![
         String::new(),
@@ -118,6 +126,7 @@ fn receivers(
             title, "STATE", "RECORDS", "SHARE", "FAILURES", "LAST FAILURE"
         ),
     ];
+
     lines.extend(receivers.iter().map(|one| {
         let address = &one.address;
         let share = one.bytes as f64 * 100.0 / bytes.max(1) as f64;

@@ -61,22 +61,25 @@ pub(crate) fn run(arguments: &Arguments) -> Result<Outcome, Box<dyn Error>> {
     let _as_it_was = rlimit::increase_nofile_limit(rlimit::INFINITY);
     let mut rows = Rows::new(Processes::new(&arguments.dirs));
     let filter = arguments.name.clone().unwrap_or_default();
+
     if !arguments.once && !arguments.json && io::stdout().is_terminal() {
         processes::check_dirs(&arguments.dirs)?;
         screen::run(rows, filter)?;
         return Ok(Outcome::Good);
     }
+
     rows.refresh();
     thread::sleep(RATE_INTERVAL);
     rows.refresh();
+
     let shown = table::select(rows.all(), &filter, Order::default());
-    match arguments.json {
-        true => stdio::print(&as_json(&shown))?,
-        false => {
-            let (head, lines) = table::lines(&shown, None, Order::default());
-            stdio::print(&format!("{}\n{}\n", head.join("\n"), lines.join("\n")))?;
-        }
+    if arguments.json {
+        stdio::print(&as_json(&shown))?;
+    } else {
+        let (head, lines) = table::lines(&shown, None, Order::default());
+        stdio::print(&format!("{}\n{}\n", head.join("\n"), lines.join("\n")))?;
     }
+
     // Last, so that a script that polls for a starting process still gets its output.
     processes::check_dirs(&arguments.dirs)?;
     Ok(Outcome::Good)
@@ -114,6 +117,7 @@ fn as_json(rows: &[&Row]) -> String {
             "suppressed": process.suppressed,
         })
     });
+
     let time = UtcMillis((Clock::start().wall_nanos() / 1_000_000) as i64).to_string();
     format!("{}\n", json!({ "time": time, "processes": processes.collect::<Vec<_>>() }))
 }

@@ -52,25 +52,25 @@ impl Rows {
         let processes = self.processes.refresh();
         let _gone = self.processes.take_gone(None);
         let before = std::mem::take(&mut self.before);
+
+        self.rows.clear();
         // An adopted spool is included in the statistics of the process that adopted it.
-        let shown = processes.into_iter().filter(|process| process.state != State::Adopted);
-        self.rows = shown
-            .map(|process| {
-                let counted = Counted::of(&process);
-                let rates = match before.get(&process.instance) {
-                    Some((before, rates)) if before.at_ms == counted.at_ms => *rates,
-                    Some((before, _)) => Some(counted.rates_since(before)),
-                    None => None,
-                };
-                self.before.insert(process.instance, (counted, rates));
-                Row {
-                    rates: rates.filter(|_| process.state == State::Running),
-                    refused: process.figures.refused_total(),
-                    lost: process.figures.losses().total(),
-                    process,
-                }
-            })
-            .collect();
+        for process in processes.into_iter().filter(|process| process.state != State::Adopted) {
+            let counted = Counted::of(&process);
+            let rates = match before.get(&process.instance) {
+                Some((before, rates)) if before.at_ms == counted.at_ms => *rates,
+                Some((before, _)) => Some(counted.rates_since(before)),
+                None => None,
+            };
+
+            self.before.insert(process.instance, (counted, rates));
+            self.rows.push(Row {
+                rates: rates.filter(|_| process.state == State::Running),
+                refused: process.figures.refused_total(),
+                lost: process.figures.losses().total(),
+                process,
+            });
+        }
     }
 }
 

@@ -60,11 +60,13 @@ impl Drop for Terminal {
 
 /// Shows the table until the user quits or a signal arrives.
 pub(crate) fn run(mut rows: Rows, filter: String) -> io::Result<()> {
-    let (stops, clock) = (delivery::stop_flag()?, Clock::start());
+    let stops = delivery::stop_flag()?;
+    let clock = Clock::start();
     let _terminal = Terminal::take()?;
     let mut view = View { filter, ..View::default() };
     let mut refreshed_at = clock.moment();
     rows.refresh();
+
     // Relaxed: a signal flag publishes no other data.
     while !stops.load(Ordering::Relaxed) {
         view.show(&rows)?;
@@ -102,13 +104,22 @@ impl View {
         if key.code == KeyCode::Char('c') && key.modifiers.contains(KeyModifiers::CONTROL) {
             return false;
         }
+
         match key.code {
             KeyCode::Enter | KeyCode::Esc if self.is_typing => self.is_typing = false,
-            KeyCode::Backspace if self.is_typing => drop(self.filter.pop()),
+            KeyCode::Backspace if self.is_typing => {
+                self.filter.pop();
+            }
             KeyCode::Char(character) if self.is_typing => self.filter.push(character),
             KeyCode::Char('q') => return false,
-            KeyCode::Char('/') => (self.is_typing, self.filter) = (true, String::new()),
-            KeyCode::Enter => (self.is_open, self.marked) = (true, marked(place)),
+            KeyCode::Char('/') => {
+                self.is_typing = true;
+                self.filter.clear();
+            }
+            KeyCode::Enter => {
+                self.is_open = true;
+                self.marked = marked(place);
+            }
             KeyCode::Esc => self.is_open = false,
             KeyCode::Up => self.marked = marked(place.saturating_sub(1)),
             KeyCode::Down => self.marked = marked((place + 1).min(rows.len().saturating_sub(1))),
@@ -125,6 +136,7 @@ impl View {
             (0, _) | (_, 0) => SIZE_UNKNOWN,
             (width, height) => (usize::from(width), usize::from(height)),
         };
+
         let rows = self.rows(rows);
         let place = self.place(&rows);
         let (mut head, mut lines) = match rows.get(place) {
@@ -135,11 +147,13 @@ impl View {
             _table => table::lines(&rows, Some(Size { width, height }), self.order),
         };
         head.truncate(height.saturating_sub(1));
+
         // Scrolls so that the selected row stays visible.
         let room = height.saturating_sub(head.len() + 1);
         let hidden = (place + 1).saturating_sub(room).min(lines.len());
         let lines = lines.drain(hidden..).take(room).enumerate();
         let lines = lines.map(|(index, line)| (line, index + hidden == place));
+
         let mut out = io::stdout().lock();
         queue!(out, terminal::BeginSynchronizedUpdate, cursor::MoveTo(0, 0))?;
         for (line, is_marked) in head.into_iter().map(|line| (line, false)).chain(lines) {
@@ -151,6 +165,7 @@ impl View {
             queue!(out, SetAttribute(Attribute::Reset))?;
             write!(out, "\r\n")?;
         }
+
         queue!(out, terminal::Clear(ClearType::FromCursorDown))?;
         queue!(out, cursor::MoveTo(0, height.saturating_sub(1) as u16))?;
         let foot = if self.is_typing { format!("/{}", self.filter) } else { KEYS.to_owned() };

@@ -27,9 +27,14 @@ pub(crate) struct Size {
 struct Column {
     title: &'static str,
     width: usize,
-    /// Returns the cell's text and sort key, given the row and the current time in Unix
-    /// milliseconds. Rows with larger keys come first.
-    cell: fn(&Row, u64) -> (String, f64),
+    /// Returns the cell of a row, given the current time in Unix milliseconds.
+    cell: fn(&Row, u64) -> Cell,
+}
+
+struct Cell {
+    text: String,
+    /// Rows with larger keys come first.
+    key: f64,
 }
 
 const COLUMNS: [Column; 9] = [
@@ -61,7 +66,7 @@ pub(crate) fn select<'a>(rows: &'a [Row], filter: &str, order: Order) -> Vec<&'a
     let mut rows: Vec<&Row> = rows.iter().filter(|row| row.process.name.contains(filter)).collect();
     if let Some(column) = order.0.checked_sub(1) {
         let now_ms = now_ms();
-        let key = |row: &Row| (COLUMNS[column].cell)(row, now_ms).1;
+        let key = |row: &Row| (COLUMNS[column].cell)(row, now_ms).key;
         rows.sort_by(|one, other| key(other).total_cmp(&key(one)));
     }
     rows
@@ -76,23 +81,25 @@ pub(crate) fn lines(rows: &[&Row], size: Option<Size>, order: Order) -> (Vec<Str
     let name_width = size
         .map_or(longest.unwrap_or(0), |size| size.width.saturating_sub(others))
         .max(NAME_WIDTH_MIN);
-    let mark = |place: usize, title: &str| match order.0 == place {
-        true => format!("*{title}"),
-        false => title.to_owned(),
+
+    let mark = |place: usize, title: &str| {
+        if order.0 == place { format!("*{title}") } else { title.to_owned() }
     };
     let mut titles = format!("{:name_width$}", mark(0, "NAME"));
     for (place, Column { title, width, .. }) in COLUMNS.iter().enumerate() {
         // The mark may take the place of the space.
         titles.push_str(&format!("{:>1$}", mark(place + 1, title), width + 1));
     }
+
     let lines = rows.iter().map(|row| {
         let name = cut(&line::plain(row.process.name.as_bytes()), name_width);
         let mut line = format!("{name:name_width$}");
         for Column { width, cell, .. } in &COLUMNS {
-            line.push_str(&format!(" {:>width$}", cell(row, now_ms).0));
+            line.push_str(&format!(" {:>width$}", cell(row, now_ms).text));
         }
         line
     });
+
     let mut head = totals(rows, now_ms).to_vec();
     head.extend(list(&problems(rows), size));
     let changes = processes::temporary_changes(rows.iter().map(|row| &row.process));
@@ -128,7 +135,8 @@ fn list(problems: &[String], size: Option<Size>) -> Vec<String> {
     let mut lines = Vec::new();
     for (listed, problem) in problems.iter().enumerate() {
         let wrapped = fit(problem, size);
-        if listed == PROBLEMS_MAX || listed > 0 && lines.len() + wrapped.len() > lines_max {
+        let is_too_long = listed > 0 && lines.len() + wrapped.len() > lines_max;
+        if listed == PROBLEMS_MAX || is_too_long {
             let omitted = problems.len() - listed;
             let noun = if omitted == 1 { "problem" } else { "problems" };
             lines.push(format!("and {omitted} more {noun}"));
@@ -152,8 +160,10 @@ fn totals(rows: &[&Row], now_ms: u64) -> [String; 2] {
     let sum = |of: fn(&Row) -> f64| units::count(rows.iter().map(|row| of(row)).sum::<f64>() + 0.0);
     let once = |of: fn(&Row) -> f64| units::count(sum_of_clients(rows, of));
     let processes = BTreeSet::from_iter(rows.iter().map(|row| &row.process.token));
-    let behind = rows.iter().map(|row| behind(row, now_ms).1).fold(0.0, f64::max);
-    let (time, behind) = (UtcMillis(now_ms as i64), units::seconds(behind));
+    let behind = rows.iter().map(|row| behind(row, now_ms).key).fold(0.0, f64::max);
+    let behind = units::seconds(behind);
+    let time = UtcMillis(now_ms as i64);
+
     [
         format!("{time}  processes: {}, lag {behind}", processes.len()),
         format!(
@@ -197,42 +207,50 @@ fn cut(text: &str, width: usize) -> String {
     }
 }
 
-fn pid(row: &Row, _now_ms: u64) -> (String, f64) {
-    row.process.pid.map_or(("-".to_owned(), 0.0), |pid| (pid.to_string(), f64::from(pid)))
+fn pid(row: &Row, _now_ms: u64) -> Cell {
+    match row.process.pid {
+        Some(pid) => Cell { text: pid.to_string(), key: f64::from(pid) },
+        None => Cell { text: "-".to_owned(), key: 0.0 },
+    }
 }
 
-fn rate(rate: Option<f64>) -> (String, f64) {
-    rate.map_or(("-".to_owned(), -1.0), |rate| (units::count(rate), rate))
+fn rate(rate: Option<f64>) -> Cell {
+    match rate {
+        Some(rate) => Cell { text: units::count(rate), key: rate },
+        None => Cell { text: "-".to_owned(), key: -1.0 },
+    }
 }
 
-fn whole(value: u64) -> (String, f64) {
-    (units::count(value as f64), value as f64)
+fn whole(value: u64) -> Cell {
+    Cell { text: units::count(value as f64), key: value as f64 }
 }
 
-fn behind(row: &Row, now_ms: u64) -> (String, f64) {
+fn behind(row: &Row, now_ms: u64) -> Cell {
     let since_ms = row.process.waiting.since_ms;
     let waits_for = if since_ms == 0 { 0 } else { now_ms.saturating_sub(since_ms) };
     let seconds = waits_for as f64 / 1e3;
-    (units::seconds(seconds), seconds)
+    Cell { text: units::seconds(seconds), key: seconds }
 }
 
-fn spool(row: &Row, _now_ms: u64) -> (String, f64) {
+fn spool(row: &Row, _now_ms: u64) -> Cell {
     match row.process.figures.spool_bytes_max {
-        0 => ("-".to_owned(), -1.0),
+        0 => Cell { text: "-".to_owned(), key: -1.0 },
         bytes_max => {
             let percent = row.process.waiting.bytes as f64 * 100.0 / bytes_max as f64;
-            (format!("{percent:.0} %"), percent)
+            Cell { text: format!("{percent:.0} %"), key: percent }
         }
     }
 }
 
-fn state(row: &Row, _now_ms: u64) -> (String, f64) {
+fn state(row: &Row, _now_ms: u64) -> Cell {
     match row.process.problems.first() {
         Some(Problem { kind, .. }) => {
-            (label(*kind), (ProblemKind::ALL.len() - *kind as usize) as f64)
+            Cell { text: label(*kind), key: (ProblemKind::ALL.len() - *kind as usize) as f64 }
         }
-        None if row.process.state == State::Orphaned => (label(ProblemKind::Exited), 0.0),
-        None => ("ok".to_owned(), 0.0),
+        None if row.process.state == State::Orphaned => {
+            Cell { text: label(ProblemKind::Exited), key: 0.0 }
+        }
+        None => Cell { text: "ok".to_owned(), key: 0.0 },
     }
 }
 

@@ -14,6 +14,7 @@ pub(crate) fn wrap(text: &str, width: usize) -> Vec<String> {
             lines.push(format!("{indent}{rest}"));
             return lines;
         };
+
         let space = rest[..limit + next.len_utf8()].rfind(' ');
         let (line, after) = rest.split_at(space.filter(|at| *at > 0).unwrap_or(limit));
         lines.push(format!("{indent}{}", line.trim_end()));

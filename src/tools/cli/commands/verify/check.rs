@@ -1,5 +1,6 @@
 //! Checks one period, and waits for what is still on its way.
 
+use std::error::Error;
 use std::io;
 use std::path::Path;
 use std::time::Duration;
@@ -13,7 +14,6 @@ use crate::tools::cli::stored::Stored;
 use crate::tools::inspect::verification::findings::Findings;
 use crate::tools::inspect::verification::verifier::Verifier;
 use crate::tools::inspect::verification::{Judgement, SILENCE_MS_MAX};
-use std::error::Error;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// The most polls for records that may be in flight.

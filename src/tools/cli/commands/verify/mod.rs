@@ -1,32 +1,4 @@
 //! `logdrive verify`: checks that receivers or Kafka hold every record that was logged.
-//!
-//! | Last line | `verdict` in JSON | Exit code | With `--strict` |
-//! |---|---|---|---|
-//! | `complete ...`, or `no gaps ...` in Kafka | `complete` | 0 | 0 |
-//! | `UNKNOWN: ...` | `unknown` | 0, or 1 if a receiver cannot be read | 1 |
-//! | `... were LOST`, or `REFUSED` | `lost` | 0 | 1 |
-//! | `NOT complete: ...` | `incomplete` | 1 | 1 |
-//! | None | `empty` | 1, or 0 if other producers have written | 1 |
-//!
-//! With more than 20 runs, the complete ones of each name share a row. `--json` has every run, with
-//! its `name`, `host`, `last_time` and `end`, which is `known`, `unknown` or `rings_lost`. The
-//! field `complete` corresponds to the exit code without `--strict`, and `verdict` to the last
-//! line. With a period, each run also has `silent`, `last_heard` and `complete_until`, and its
-//! counts are those of the period. The totals of files, batches, records and bytes are of all that
-//! was read.
-//!
-//! Receivers learn of a run within an outage only when its host reaches them again, through the
-//! service's next run or `logdrive drain`. With `--name` or `--strict`, `verify` also lists such
-//! runs of its own host, with an unknown end. For other hosts, the answer holds up to their
-//! `last record`.
-//!
-//! Kafka has no ends without `watermarks.topic`. With a period, a run without a later record is
-//! then not `silent`, but has an `unknown_tail`. That limits `complete_until`, but does not change
-//! the verdict. With a URL, duplicates are counted but not compared.
-//!
-//! Older clients and receivers do not record ends, so `--expect` states them. Records with the same
-//! number must be equal in key, value and attributes. Up to 262,144 repeated numbers are compared,
-//! and an even sample if there are more.
 
 mod check;
 mod json;
@@ -137,6 +109,7 @@ impl Arguments {
         if since.is_none() && until.is_none() {
             return Ok(Period::ALL_TIME);
         }
+
         let times = when::times(since, until, now_ms, &zone::local());
         let period = Period { since_ms: 0.max(*times.start()), until_ms: now_ms.min(*times.end()) };
         if period.since_ms >= period.until_ms {
@@ -176,6 +149,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<Outcome, Box<dyn Error>> {
     let findings = check::run(arguments, stored, verifier, clock)?;
     let text = if arguments.json { json::line(&findings)? } else { table::text(&findings)? };
     stdio::print(&text)?;
+
     if let Stored::Directories(dirs) = stored {
         wrong_dir::warn_of_renamed(dirs);
         if findings.account.files == 0 && source::files(dirs, None)?.is_empty() {
@@ -185,6 +159,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<Outcome, Box<dyn Error>> {
     if let Some(text) = why_empty(&findings, arguments) {
         stdio::remark(format_args!("logdrive: {text}"));
     }
+
     let is_good =
         findings.is_complete() && (!arguments.strict || findings.verdict() == Verdict::Complete);
     Ok(if is_good { Outcome::Good } else { Outcome::Bad })
@@ -199,13 +174,15 @@ fn why_empty(findings: &Findings, arguments: &Arguments) -> Option<String> {
     let period = findings.period;
     let cause = if period.since_ms > period.until_ms {
         format!("retention has deleted records up to {}", UtcMillis(period.since_ms))
-    } else if let Some(name) = arguments.name.as_ref().filter(|_| !findings.has_name) {
-        let hint = match findings.other_names.is_empty() {
-            true if !findings.store.has_watermarks() => {
-                " (Kafka is not told names; omit --name, or set watermarks.topic)".to_owned()
-            }
-            true => String::new(),
-            false => format!(", only {}", table::some_of(&findings.other_names)),
+    } else if let Some(name) = &arguments.name
+        && !findings.has_name
+    {
+        let hint = if !findings.other_names.is_empty() {
+            format!(", only {}", table::some_of(&findings.other_names))
+        } else if !findings.store.has_watermarks() {
+            " (Kafka is not told names; omit --name, or set watermarks.topic)".to_owned()
+        } else {
+            String::new()
         };
         let within = if period.is_all_time() { "" } else { " in the period" };
         format!("no client{within} is named {}{hint}", name.escape_debug())

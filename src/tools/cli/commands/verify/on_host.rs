@@ -23,13 +23,21 @@ pub(super) fn add_unheard(judgement: &mut Judgement, verifier: &Verifier<'_>, na
         None => profiles.iter().map(|profile| profile.name.clone()).collect(),
     };
     let host = line::plain(host::own_name().unwrap_or_default().as_bytes());
+
     for slot in Finder::for_service(None).slots() {
-        let is_unheard = names.contains(slot.service())
-            && slot.destination.as_ref().map_or(slot.has_lost_spool(), Destination::is_receivers)
-            && account.instances.iter().all(|of| of.instance != slot.instance)
-            && (period.is_all_time() || is_in(&slot, *period, verifier))
-            && has_logged(&slot);
-        if is_unheard {
+        if !names.contains(slot.service()) {
+            continue;
+        }
+
+        let is_for_receivers =
+            slot.destination.as_ref().map_or(slot.has_lost_spool(), Destination::is_receivers);
+        let is_heard_of = account.instances.iter().any(|of| of.instance == slot.instance);
+        if !is_for_receivers || is_heard_of {
+            continue;
+        }
+
+        let is_in_period = period.is_all_time() || is_in(&slot, *period, verifier);
+        if is_in_period && has_logged(&slot) {
             account.instances.push(without_records(&slot));
             profiles.push(Profile {
                 name: slot.service().to_owned(),
@@ -61,7 +69,7 @@ fn has_logged(slot: &FoundSlot) -> bool {
     let has_in_rings = || slot.records_in_arena().is_some_and(|it| it > 0);
     slot.has_lost_rings()
         || slot.has_unreported_losses()
-        || is_of_client && (has_spooled() || has_in_rings() || slot.has_missing_files())
+        || (is_of_client && (has_spooled() || has_in_rings() || slot.has_missing_files()))
 }
 
 fn without_records(slot: &FoundSlot) -> InstanceAccount {

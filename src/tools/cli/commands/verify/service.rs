@@ -99,9 +99,10 @@ impl Service {
         } else {
             ("up", "complete")
         };
-        let until = match self.complete_until_ms == findings.period.since_ms {
-            true => table::UNKNOWN.to_owned(),
-            false => UtcMillis(self.complete_until_ms).to_string(),
+        let until = if self.complete_until_ms == findings.period.since_ms {
+            table::UNKNOWN.to_owned()
+        } else {
+            UtcMillis(self.complete_until_ms).to_string()
         };
 
         let cells = vec![

@@ -44,7 +44,8 @@ const WHY_UNKNOWN_IN_KAFKA: &str = "Kafka is not told when a run ends or is idle
 type Group<'a> = Vec<(&'a InstanceAccount, &'a Profile)>;
 
 pub(super) fn text(findings: &Findings) -> Result<String, fmt::Error> {
-    let (mut out, account) = (String::new(), &findings.account);
+    let mut out = String::new();
+    let account = &findings.account;
     let Account { files, batches, records, bytes, .. } = account;
     let sources = match &findings.store {
         Store::Directories => (files, "file"),
@@ -54,6 +55,7 @@ pub(super) fn text(findings: &Findings) -> Result<String, fmt::Error> {
     };
     let totals = [sources, (batches, "batch"), (records, "record"), (bytes, "byte")];
     writeln!(out, "{}", totals.map(|(count, noun)| counted(*count, noun)).join(", "))?;
+
     write_table(&mut out, &groups(findings), findings.period)?;
     if account.foreign_batches > 0 {
         let Account { foreign_batches, foreign_records, foreign_duplicates, .. } = account;
@@ -63,9 +65,11 @@ pub(super) fn text(findings: &Findings) -> Result<String, fmt::Error> {
              {foreign_duplicates} batches repeated; their records have no numbers to verify"
         )?;
     }
+
     list_damage(&mut out, "damaged", &account.damaged)?;
     list_damage(&mut out, "torn end (never acknowledged)", &account.torn)?;
     list_damage(&mut out, "set aside", &account.set_aside)?;
+
     if findings.is_kafka() {
         write_kafka_advice(&mut out, findings)?;
     }
@@ -73,6 +77,7 @@ pub(super) fn text(findings: &Findings) -> Result<String, fmt::Error> {
         write_advice(&mut out, findings)?;
     }
     write_limits(&mut out, findings)?;
+
     if let Some(verdict) = summary::line(findings) {
         writeln!(out)?;
         if verdict == summary::ALL_CLEAR {
@@ -88,6 +93,7 @@ fn write_limits(out: &mut String, findings: &Findings) -> fmt::Result {
     for (name, problem) in findings.unreachable() {
         writeln!(out, "\nThe receiver {name} cannot be read: {problem}")?;
     }
+
     if !findings.pauses.is_empty() {
         writeln!(out, "\nLines that a sidecar has not read leave no gap:")?;
     }
@@ -95,6 +101,7 @@ fn write_limits(out: &mut String, findings: &Findings) -> fmt::Result {
         writeln!(out, "  {}", summary::pause(pause))?;
     }
     list_rest(out, findings.pauses.len())?;
+
     if let Some(time) = findings.expired_ms.map(UtcMillis) {
         let cause = if findings.is_kafka() { "Retention or compaction" } else { "Retention" };
         writeln!(out, "\n{cause} has reached {time}, so earlier gaps may go unnoticed.")?;
@@ -103,6 +110,7 @@ fn write_limits(out: &mut String, findings: &Findings) -> fmt::Result {
         let records = counted(findings.lost_earlier(), "earlier record");
         writeln!(out, "\nThe loss of {records} was reported in this period; widen --since.")?;
     }
+
     if !findings.downtimes.is_empty() {
         writeln!(out, "\nReceivers may not know of a run that began and ended in an outage:")?;
     }
@@ -117,6 +125,7 @@ fn groups(findings: &Findings) -> Vec<Group<'_>> {
     let mut instances = Vec::from_iter(findings.instances());
     instances.sort_by_key(|(_, it)| (&it.name, &it.host, it.last_ms));
     let is_long = instances.len() > LISTED_MAX;
+
     let mut groups = Vec::new();
     for of_name in instances.chunk_by(|left, right| left.1.name == right.1.name) {
         let (complete, others): (Group<'_>, Group<'_>) =
@@ -130,13 +139,15 @@ fn groups(findings: &Findings) -> Vec<Group<'_>> {
 }
 
 fn is_complete(of: &InstanceAccount, profile: &Profile) -> bool {
-    !profile.is_silent && profile.refused.is_empty() && [of.lost, of.missing, of.beyond] == [0; 3]
+    let has_faults = of.lost > 0 || of.missing > 0 || of.beyond > 0;
+    !profile.is_silent && profile.refused.is_empty() && !has_faults
 }
 
 fn write_table(out: &mut String, groups: &[Group<'_>], period: Period) -> fmt::Result {
     if groups.is_empty() {
         return Ok(());
     }
+
     let rows = Vec::from_iter(groups.iter().map(|group| cells(group, period)));
     let head = if period.is_all_time() { HEAD } else { PERIOD_HEAD };
     let mut widths = head.map(str::len);
@@ -145,6 +156,7 @@ fn write_table(out: &mut String, groups: &[Group<'_>], period: Period) -> fmt::R
             *width = cell.chars().count().max(*width);
         }
     }
+
     writeln!(out)?;
     write_row(out, &head.map(str::to_owned), &widths)?;
     for (row, group) in rows.iter().zip(groups) {
@@ -177,6 +189,7 @@ fn cells(group: &Group<'_>, period: Period) -> [String; HEAD.len()] {
     let sum = |count: fn(&InstanceAccount) -> u64| {
         group.iter().map(|(of, _)| count(of)).fold(0, u64::saturating_add).to_string()
     };
+
     [
         known(&profile.name),
         if hosts == 1 { known(&profile.host) } else { counted(hosts, "host") },
@@ -195,14 +208,18 @@ fn cells(group: &Group<'_>, period: Period) -> [String; HEAD.len()] {
 
 fn state(group: &Group<'_>, period: Period) -> &'static str {
     let is_silent = group.iter().any(|(_, profile)| profile.is_silent);
-    let has_ended = group.iter().all(|(_, profile)| profile.ending == Ending::Known);
-    match period.is_all_time() {
-        true if is_silent => "UNKNOWN",
-        true => "known",
-        false if is_silent => "SILENT",
-        false if has_ended => "ended",
-        false if group.iter().any(|(_, profile)| profile.has_unknown_tail) => "unknown",
-        false => "running",
+    if period.is_all_time() {
+        return if is_silent { "UNKNOWN" } else { "known" };
+    }
+
+    if is_silent {
+        "SILENT"
+    } else if group.iter().all(|(_, profile)| profile.ending == Ending::Known) {
+        "ended"
+    } else if group.iter().any(|(_, profile)| profile.has_unknown_tail) {
+        "unknown"
+    } else {
+        "running"
     }
 }
 
@@ -216,11 +233,15 @@ fn write_details(out: &mut String, of: &InstanceAccount, profile: &Profile) -> f
     if of.deleted > 0 {
         writeln!(out, "  deleted by retention, or never received: {} records", of.deleted)?;
     }
+
     for gap in of.gaps.iter().take(LISTED_MAX) {
         writeln!(out, "  missing: records {} to {}", gap.start, gap.end - 1)?;
     }
     list_rest(out, of.gaps.len())?;
-    if let Some(expected) = of.expected.filter(|_| of.beyond > 0) {
+
+    if let Some(expected) = of.expected
+        && of.beyond > 0
+    {
         writeln!(out, "  {} records more than the {expected} that were expected", of.beyond)?;
     }
     if profile.is_silent && profile.ending == Ending::RingsLost {
@@ -238,12 +259,16 @@ fn write_advice(out: &mut String, findings: &Findings) -> fmt::Result {
         let is_unheard = profile.is_silent && of.records == 0 && of.lost == 0;
         if is_unexplained(profile) || of.missing > 0 || is_unheard {
             let hosts = hosts_by_name.entry(&profile.name).or_default();
-            hosts.extend(Some(profile.host.clone()).filter(|host| !host.is_empty()));
+            if !profile.host.is_empty() {
+                hosts.insert(profile.host.clone());
+            }
         }
     }
+
     if hosts_by_name.is_empty() {
         return Ok(());
     }
+
     writeln!(out)?;
     if findings.account.missing() > 0 && !findings.is_kafka() {
         writeln!(out, "Missing records may be in a spool, or in another receiver's directory.")?;
@@ -254,6 +279,7 @@ fn write_advice(out: &mut String, findings: &Findings) -> fmt::Result {
     if findings.instances().any(|(_, profile)| profile.is_still_silent) {
         writeln!(out, "A run that is gone for good counts until --forget-silent has passed.")?;
     }
+
     for (name, hosts) in hosts_by_name {
         let hosts = if hosts.is_empty() { "its host".to_owned() } else { some_of(&hosts) };
         let name = shell::flag("--name", if name.is_empty() { "NAME" } else { name });

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::error::Error;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use crate::primitives::clock::{Clock, UtcMillis};
@@ -56,14 +57,20 @@ pub(super) fn run(
 ) -> Result<Outcome, Box<dyn Error>> {
     // The first process of a container ignores the signals for which it has no handler.
     for signal in [signal_hook::consts::SIGINT, signal_hook::consts::SIGTERM] {
-        signal_hook::flag::register_conditional_shutdown(signal, 0, Arc::new(true.into()))?;
+        signal_hook::flag::register_conditional_shutdown(
+            signal,
+            0,
+            Arc::new(AtomicBool::new(true)),
+        )?;
     }
+
     let state = Arc::new(Mutex::new(State::default()));
     if let Some(address) = arguments.metrics {
         let state = state.clone();
         metrics::serve(address, move || state.lock().page())?;
     }
     service::notify_ready();
+
     loop {
         let start = clock.moment();
         match check::run(arguments, stored, verifier, clock) {
@@ -72,6 +79,7 @@ pub(super) fn run(
                     summary::line(&findings).or_else(|| super::why_empty(&findings, arguments));
                 let line = line.unwrap_or_default();
                 let report = Report::new(&findings, &line, clock.wall_ms());
+
                 stdio::print(&if arguments.json { json::line(&findings)? } else { line + "\n" })?;
                 report.log_faults();
                 *state.lock() =
@@ -102,6 +110,7 @@ impl Report {
         let services = Service::all(findings);
         let mut rows = Vec::from_iter(services.iter().map(|(name, it)| it.row(name, findings)));
         rows.sort_by_key(|row| row.class == "up");
+
         let [since, until] = [period.since_ms, period.until_ms].map(UtcMillis);
         let caption = match findings.verdict() {
             Verdict::Complete => format!("From {since}, {line}"),
@@ -138,9 +147,11 @@ impl Report {
             services
                 .map(move |(name, it)| Sample { labels: vec![("name", name)], value: value(it) })
         };
+
         let help = "The time up to which the period's records are all stored.";
         let times = by_name(|it| seconds(it.complete_until_ms));
         page.add("verify_complete_timestamp_seconds", Gauge, help, times);
+
         let lost = self.services.iter().flat_map(|(name, it)| {
             let counts = [
                 ("missing", it.missing),
@@ -155,6 +166,7 @@ impl Report {
             })
         });
         page.add("verify_lost_records", Gauge, "Records that were lost in the period.", lost);
+
         page.add("verify_runs", Gauge, "Runs in the period.", by_name(|it| it.runs as f64));
         let help = "Runs that fell silent in the period.";
         page.add("verify_silent_runs", Gauge, help, by_name(|it| it.silent as f64));
@@ -164,12 +176,14 @@ impl Report {
         page.add("verify_unknown_tails", Gauge, help, by_name(|it| it.unknown_tails as f64));
         let help = "Times in the period in which a sidecar may not have read its sources.";
         page.add("verify_pauses", Gauge, help, by_name(|it| it.pauses as f64));
+
         let help = "Corrupt places in the period's data.";
         page.add("verify_damaged_places", Gauge, help, single(self.damaged as f64));
         let help = "How long all receivers were down in the period.";
         page.add("verify_downtime_seconds", Gauge, help, single(seconds(self.downtime_ms)));
         let help = "When the last check came to a result.";
         page.add("verify_checked_timestamp_seconds", Gauge, help, single(seconds(self.checked_ms)));
+
         page.table = Some(self.table.clone());
         page.problems.extend(self.problem.clone().map(|text| (ProblemKind::Losing, text)));
     }
@@ -191,8 +205,8 @@ impl State {
         for Server { name, problem } in &self.servers {
             let condition = if problem.is_none() { Condition::Up } else { Condition::Down };
             page.servers.insert(name.clone(), condition);
-            samples
-                .push(Sample { labels: vec![("source", name)], value: problem.is_none().into() });
+            let value = if problem.is_none() { 1.0 } else { 0.0 };
+            samples.push(Sample { labels: vec![("source", name)], value });
         }
         page.add("verify_source_up", Gauge, "Whether the last check could read it.", samples);
         page
