@@ -24,15 +24,6 @@ use crate::tools::receiver::options::{ExtraOptions, Options};
 const RELOAD_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Why the TLS files or the SASL user file cannot be used. The error never contains a secret.
-///
-/// ```
-/// # use logdrive::receiver::*;
-/// # fn example(options: Options) -> Result<(), Box<dyn std::error::Error>> {
-/// if let Err(ReceiverError::Guard(error)) = Receiver::start(options) {
-///     eprintln!("check the credentials: {error}");
-/// }
-/// # Ok(()) }
-/// ```
 #[derive(Debug, Error)]
 pub enum GuardError {
     /// The certificate, key or CA file is invalid.
@@ -76,6 +67,7 @@ impl UsersFile {
         {
             return Err(GuardError::OpenToOthers(path.to_owned()));
         }
+
         Ok(Self { path: path.to_owned(), text: private_file::read(path)? })
     }
 
@@ -115,6 +107,7 @@ impl Authenticator {
             loaded: FileContents::default(),
             next_reload: now.after(RELOAD_INTERVAL),
         };
+
         auth.load()?;
         Ok(auth)
     }

@@ -5,8 +5,8 @@
 //! invalidation, whether this version, an earlier one or a user changes the segment. The file is
 //! not synced: a summary that is missing or fails its checksum only costs the scan.
 //!
-//! A receiver that stops writes the file `clean-stop`: the magic `LDSTOP01`, and an entry for each
-//! partition whose newest segment is uncompressed and synced.
+//! The file has [`MAGIC`], and then an entry for each partition whose newest segment is
+//! uncompressed and synced:
 //!
 //! ```text
 //!  0  8  u32 length and u32 checksum of the rest of the entry
@@ -18,11 +18,9 @@
 //!        u64 offset, i64 producer ID, i16 epoch, i32 first and last sequence, u32 CRC
 //! ```
 //!
-//! A start uses an entry instead of scanning and syncing the segment, if that is still the newest,
-//! has no `.doubt` file, and has the same length, inode number and change time. Outdated entries
-//! are therefore harmless, and the file stays until the next stop. It is not synced, and is read up
-//! to the first invalid entry or 128 MiB. Deleting it only slows the next start. Earlier releases
-//! ignore it.
+//! An entry does not apply to a segment that is no longer the newest, or that has a `.doubt` file.
+//! The file stays until the next stop, and is read up to the first invalid entry or
+//! [`FILE_BYTES_MAX`]. Earlier releases ignore it.
 
 use std::collections::HashMap;
 use std::fs::{self, OpenOptions};
@@ -89,6 +87,7 @@ impl Summary {
         if offset < self.base_offset {
             return;
         }
+
         self.batches.extend(offset.to_le_bytes());
         self.batches.extend(batch.producer_id.to_le_bytes());
         self.batches.extend(batch.epoch.to_le_bytes());
@@ -122,10 +121,12 @@ pub(crate) fn read(root: &Path) -> Summaries {
     let mut summaries = Summaries::new();
     let opened = file::open_private(&root.join(CLEAN_STOP_FILE), OpenOptions::new().read(true));
     let Ok(file) = opened else { return summaries };
+
     let mut input = BufReader::new(file.take(FILE_BYTES_MAX));
     if take(&mut input) != Some(MAGIC) {
         return summaries;
     }
+
     while let Some((name, summary)) = take_entry(&mut input) {
         summaries.insert(name, summary);
     }
@@ -164,8 +165,10 @@ fn write_entry(out: &mut impl Write, name: &str, summary: &Summary) -> io::Resul
     head.extend(summary.next_offset.to_le_bytes());
     head.push(u8::try_from(name.len()).map_err(io::Error::other)?);
     head.extend(name.as_bytes());
+
     let length = u32::try_from(head.len() + summary.batches.len()).map_err(io::Error::other)?;
     let crc = checksum::extend(checksum::crc32c(&head), &summary.batches);
+
     out.write_all(&length.to_le_bytes())?;
     out.write_all(&crc.to_le_bytes())?;
     out.write_all(&head)?;
@@ -180,6 +183,7 @@ fn take_entry(input: &mut impl Read) -> Option<(String, Summary)> {
     if body.len() != length as usize || checksum::crc32c(&body) != crc {
         return None;
     }
+
     let mut rest = body.as_slice();
     let stamp = Stamp {
         bytes: u64::from_le_bytes(take(&mut rest)?),
@@ -191,6 +195,7 @@ fn take_entry(input: &mut impl Read) -> Option<(String, Summary)> {
     let next_offset = u64::from_le_bytes(take(&mut rest)?);
     let name_bytes = u8::from_le_bytes(take(&mut rest)?);
     let (name, batches) = rest.split_at_checked(name_bytes.into())?;
+
     let summary = Summary { stamp, base_offset, next_offset, batches: batches.to_vec() };
     Some((str::from_utf8(name).ok()?.to_owned(), summary))
 }

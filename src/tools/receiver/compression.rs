@@ -3,18 +3,9 @@
 //! It has its own thread, so it never delays retention. It gives a segment up, and frees the space
 //! that it has used, as soon as retention deletes that segment or the disk is nearly full.
 //!
-//! The segment of a topic that has been idle for `--segment-age` is closed and compressed too. A
-//! compressed segment keeps its name, age and offsets. `cat`, `verify`, consumers and retention
-//! handle both forms, and `--keep-bytes` counts the compressed size. Consumers get its batches
-//! uncompressed. Kafka's `DumpLogSegments` cannot read it.
-//!
-//! The segment is replaced only when its compressed form is on disk, so a crash loses nothing.
-//! Compression waits while less than 16 MiB is free beyond `--reserve`, and leaves a damaged
-//! segment as it is. The receiver logs both. To embed such a receiver, use
-//! `Receiver::start_compressing`.
-//!
-//! The byte positions of the batches stay too, so running readers and the consumers' indexes
-//! continue across the replacement.
+//! A segment is replaced only when its compressed form is on disk, so a crash loses nothing. It
+//! keeps its name, age and offsets. The byte positions of the batches stay too, so running readers
+//! and the consumers' indexes continue across the replacement.
 
 use std::collections::HashSet;
 use std::io;
@@ -65,6 +56,7 @@ impl CompressionThread {
             counters,
             clock: Clock::start(),
         };
+
         let thread = std::thread::Builder::new().name("logdrive-zstd".to_owned());
         let thread = thread.spawn(move || compression.run())?;
         Ok(Self { stop: Some(stop), thread: Some(thread) })
@@ -110,23 +102,23 @@ impl Compression {
         let skip = |error| self.warn(format!("cannot compress the segments in {error}"));
         let files = snapshot::take_readable(&self.dir, skip);
         self.close_idle(&files);
+
         let known = std::mem::take(&mut self.finished);
         let mut result = Ok(());
         for file in files.into_iter().filter(|file| !file.source.is_last) {
             if self.is_stopping() {
                 break;
             }
-            let segment = (file.source.path, file.bytes);
-            let attempt =
-                if known.contains(&segment) { Ok(true) } else { self.compress(&segment.0) };
+
+            let path = file.source.path.as_path();
+            let segment = (path.to_owned(), file.bytes);
+            let attempt = if known.contains(&segment) { Ok(true) } else { self.compress(path) };
             match attempt {
                 Ok(true) => {
                     self.finished.insert(segment);
                 }
                 Ok(false) => {}
-                Err(error) => {
-                    result = Err(format!("cannot compress {}: {error}", segment.0.display()));
-                }
+                Err(error) => result = Err(format!("cannot compress {}: {error}", path.display())),
             }
         }
         result
@@ -138,6 +130,7 @@ impl Compression {
         let is_old = |at| now.duration_since(at).is_ok_and(|age| age >= self.segment_age);
         let active = files.iter().filter(|file| file.source.is_last && file.bytes > 0);
         let idle = active.filter(|file| file.modified.is_some_and(is_old));
+
         // Waking cannot fail while `control` keeps the descriptor open.
         let _woken = self.control.request_rolls(idle.map(|it| it.source.path.clone()).collect());
     }
@@ -150,6 +143,7 @@ impl Compression {
             has_room = !FileSystem::of(dir).is_ok_and(|it| it.free_bytes < self.free_bytes_min);
             has_room && !self.is_stopping()
         };
+
         match compress(path, go_on)? {
             Outcome::Compressed => Ok(true),
             Outcome::Damaged => {

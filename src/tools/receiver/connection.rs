@@ -43,6 +43,23 @@ pub(crate) struct Request<'a> {
     pub replies: &'a mut Replies,
 }
 
+/// An incomplete request in the receive buffer.
+#[derive(Clone, Copy)]
+struct OpenFrame {
+    began: Moment,
+    arrived_bytes: u64,
+}
+
+/// Decides which connection to close when there are too many. The lowest goes first: connections
+/// that have not completed a request, then idle ones, then busy ones. Within each class, the least
+/// recently active goes first.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct EvictionRank {
+    is_served: bool,
+    is_busy: bool,
+    last_moved: Moment,
+}
+
 pub(crate) struct Connection {
     pub socket: Socket,
     pub address: IpAddr,
@@ -64,14 +81,14 @@ pub(crate) struct Connection {
     ended: bool,
     /// Whether the client closed its side.
     is_peer_closed: bool,
-    /// If an incomplete request is in the buffer: when it began to arrive, and how many bytes have
-    /// arrived since. It is used to disconnect clients that send too slowly.
-    open_frame: Option<(Moment, u64)>,
+    /// It is used to disconnect clients that send too slowly.
+    open_frame: Option<OpenFrame>,
 }
 
 impl Connection {
     pub(crate) fn new(
-        (socket, address): (Socket, IpAddr),
+        socket: Socket,
+        address: IpAddr,
         broker: Broker,
         bytes_max: usize,
         now: Moment,
@@ -100,13 +117,15 @@ impl Connection {
         if !self.is_established {
             return Ok(Received::Drained);
         }
+
         match self.socket.receive(self.input.room())? {
             Some(0) => Ok(Received::End),
             Some(count) => {
                 self.input.add(count);
                 self.last_moved = now;
-                let (_, arrived) = self.open_frame.get_or_insert((now, 0));
-                *arrived += count as u64;
+                let frame =
+                    self.open_frame.get_or_insert(OpenFrame { began: now, arrived_bytes: 0 });
+                frame.arrived_bytes += count as u64;
                 Ok(Received::Bytes)
             }
             None => Ok(Received::Drained),
@@ -127,6 +146,7 @@ impl Connection {
         let Some((prefix, rest)) = filled.split_first_chunk::<FRAME_PREFIX_BYTES>() else {
             return Ok(None);
         };
+
         let size = frame::frame_size(*prefix, frame_bytes_max)?;
         let Self { broker, replies, .. } = self;
         Ok(rest.get(..size).map(|frame| Request { frame, broker, replies }))
@@ -137,8 +157,9 @@ impl Connection {
     pub(crate) fn frame_handled(&mut self, size: usize, now: Moment) {
         self.input.consume(FRAME_PREFIX_BYTES + size);
         self.served = self.broker.is_authenticated();
-        let rest = self.input.filled().len() as u64;
-        self.open_frame = (rest > 0).then_some((now, rest));
+
+        let arrived_bytes = self.input.filled().len() as u64;
+        self.open_frame = (arrived_bytes > 0).then_some(OpenFrame { began: now, arrived_bytes });
     }
 
     /// Writes ready responses until the socket would block.
@@ -146,6 +167,7 @@ impl Connection {
         if !self.replies.is_holding() || !self.replies.sendable().is_empty() {
             self.last_responded = now;
         }
+
         while !self.replies.sendable().is_empty() {
             match self.socket.send(&[IoSlice::new(self.replies.sendable())])? {
                 Some(count) => {
@@ -155,6 +177,7 @@ impl Connection {
                 None => return Ok(()),
             }
         }
+
         if self.is_established { self.socket.flush() } else { Ok(()) }
     }
 
@@ -207,34 +230,43 @@ impl Connection {
         if self.replies.is_holding() {
             return None;
         }
+
         if !self.replies.sendable().is_empty() {
             return (quiet >= options.progress_timeout).then_some(Refusal::TooSlow);
         }
         if self.replies.reading.is_some() {
             return None;
         }
+
         if !self.served && now.since(self.accepted) >= options.first_frame_timeout {
             return Some(Refusal::FirstFrameTimeout);
         }
-        if let Some((began, arrived)) = self.open_frame {
-            let open = now.since(began);
-            let slow = open >= options.progress_timeout && arrived < bytes_due(open);
+
+        if let Some(frame) = self.open_frame {
+            let open = now.since(frame.began);
+            let slow = open >= options.progress_timeout && frame.arrived_bytes < bytes_due(open);
             return (slow || quiet >= options.progress_timeout).then_some(Refusal::TooSlow);
         }
+
         (quiet >= options.idle_timeout).then_some(Refusal::Idle)
     }
 
     /// Returns whether this connection's timeouts must be checked often. That is the case until it
     /// has authenticated and made its first request, and while a request or response is pending.
     pub(crate) fn is_watched(&self) -> bool {
-        !self.served || self.open_frame.is_some() || !self.replies.is_empty()
+        !self.served || self.is_busy()
     }
 
-    /// Returns the sort key that decides which connection to close when there are too many. The
-    /// lowest goes first: connections that have not completed a request, then idle ones, then busy
-    /// ones. Within each class, the least recently active goes first.
-    pub(crate) fn eviction_rank(&self) -> (bool, bool, Moment) {
-        (self.served, self.open_frame.is_some() || !self.replies.is_empty(), self.last_moved)
+    fn is_busy(&self) -> bool {
+        self.open_frame.is_some() || !self.replies.is_empty()
+    }
+
+    pub(crate) fn eviction_rank(&self) -> EvictionRank {
+        EvictionRank {
+            is_served: self.served,
+            is_busy: self.is_busy(),
+            last_moved: self.last_moved,
+        }
     }
 }
 

@@ -94,6 +94,7 @@ impl DedupeWindow {
         if batch.epoch == producer.epoch && batch.base_sequence > producer.highest_base_sequence {
             return None;
         }
+
         producer
             .batches
             .iter()
@@ -109,6 +110,7 @@ impl DedupeWindow {
         if !self.producers.contains_key(&key) && self.producers.len() >= self.producers_max {
             self.evict_oldest_producers();
         }
+
         let producer = self.producers.entry(key).or_default();
         producer.last_used = self.uses;
         if producer.batches.is_empty() || producer.epoch != batch.epoch {
@@ -116,6 +118,7 @@ impl DedupeWindow {
             producer.highest_base_sequence = producer.highest_of(batch.epoch);
         }
         producer.highest_base_sequence = producer.highest_base_sequence.max(batch.base_sequence);
+
         if producer.batches.len() == self.batches_max {
             producer.batches.pop_front();
         } else {
@@ -128,6 +131,7 @@ impl DedupeWindow {
             crc: batch.crc,
             epoch: batch.epoch,
         });
+
         if self.batches > BATCHES_TOTAL_MAX {
             self.shorten_longest_histories();
         }
@@ -158,7 +162,9 @@ impl DedupeWindow {
 
     fn evict_oldest_producers(&mut self) {
         let mut uses = Vec::from_iter(self.producers.values().map(|producer| producer.last_used));
-        let newest_evicted = *uses.select_nth_unstable(self.producers.len() / EVICTED_SHARE).1;
+        let evicted_rank = self.producers.len() / EVICTED_SHARE;
+        let (_, &mut newest_evicted, _) = uses.select_nth_unstable(evicted_rank);
+
         self.producers.retain(|_, producer| producer.last_used > newest_evicted);
         self.batches = self.batches_within(usize::MAX);
     }
@@ -170,6 +176,7 @@ impl DedupeWindow {
             length_max /= 2;
             self.batches = self.batches_within(length_max);
         }
+
         for Producer { batches, .. } in self.producers.values_mut() {
             batches.drain(..batches.len().saturating_sub(length_max));
             batches.shrink_to(length_max);

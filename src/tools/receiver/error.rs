@@ -10,12 +10,15 @@ use crate::tools::receiver::auth::GuardError;
 /// An error that prevented a receiver from starting, or stopped it.
 ///
 /// ```
-/// # use logdrive::receiver::*;
-/// # fn example(options: Options) -> Result<(), Box<dyn std::error::Error>> {
-/// if let Err(ReceiverError::Listen { address, .. }) = Receiver::start(options) {
-///     eprintln!("choose another address than {address}");
-/// }
-/// # Ok(()) }
+/// use logdrive::receiver::{Options, Receiver, ReceiverError, StoreError};
+///
+/// let dir = tempfile::tempdir()?;
+/// let options = Options::new("127.0.0.1:0".parse()?, dir.path().join("logs"));
+/// let _first = Receiver::start(options.clone())?;
+///
+/// let second = Receiver::start(options);
+/// assert!(matches!(second, Err(ReceiverError::Store(StoreError::InUse(_)))));
+/// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```
 #[derive(Debug, thiserror::Error)]
 pub enum ReceiverError {
@@ -49,13 +52,6 @@ pub enum ReceiverError {
 }
 
 /// Why a receiver's directory cannot be used.
-///
-/// ```
-/// # use logdrive::receiver::*;
-/// # fn example(error: ReceiverError) -> Result<(), Box<dyn std::error::Error>> {
-/// let is_running = matches!(error, ReceiverError::Store(StoreError::InUse(_)));
-/// # Ok(()) }
-/// ```
 #[derive(Debug, thiserror::Error)]
 pub enum StoreError {
     /// Another receiver holds the directory's lock.

@@ -129,12 +129,14 @@ impl EventLoop {
     pub(crate) fn new(
         poll: Poll,
         mut listener: TcpListener,
-        (service, auth): (Service, Authenticator),
+        service: Service,
+        auth: Authenticator,
         options: Options,
         clock: Clock,
-        (control, counters): (Arc<Control>, Arc<Counters>),
+        control: Arc<Control>,
     ) -> io::Result<Self> {
         poll.registry().register(&mut listener, LISTEN, Interest::READABLE)?;
+        let counters = Arc::clone(service.counters());
         Ok(Self {
             poll,
             listener: Some(listener),
@@ -189,10 +191,12 @@ impl EventLoop {
         self.holding.clear();
         self.waiting.clear();
         self.count_open();
+
         let now = self.clock.moment();
         // Edge-triggered events may have been lost, so accept at the next tick.
         self.accept_again = true;
-        (self.next_tick, self.next_sync) = (Some(now), None);
+        self.next_tick = Some(now);
+        self.next_sync = None;
         self.service.reset_after_panic(&self.options, now)
     }
 
@@ -201,25 +205,33 @@ impl EventLoop {
         while self.control.stop_by().is_none() {
             self.turn(&mut events)?;
         }
+
         self.listener = None;
-        for index in self.connections.iter().map(|(index, _)| index).collect::<Vec<_>>() {
+        for index in self.connection_indices() {
             self.connections[index].end();
             self.enqueue(index);
         }
+
         while !self.connections.is_empty() && self.control.stop_by() > Some(self.clock.moment()) {
             self.turn(&mut events)?;
         }
         Ok(())
     }
 
+    fn connection_indices(&self) -> Vec<usize> {
+        self.connections.iter().map(|(index, _)| index).collect()
+    }
+
     fn turn(&mut self, events: &mut Events) -> io::Result<()> {
         self.counters.set_busy_since(None);
-        match self.poll.poll(events, self.timeout()) {
-            Err(error) if error.kind() != io::ErrorKind::Interrupted => return Err(error),
-            Ok(()) | Err(_) => {}
+        if let Err(error) = self.poll.poll(events, self.timeout())
+            && error.kind() != io::ErrorKind::Interrupted
+        {
+            return Err(error);
         }
         let now = self.clock.moment();
         self.counters.set_busy_since(Some(now));
+
         if self.control.take_reload_request() {
             let reloaded = self.auth.reload(now);
             self.report_reload(now, reloaded);
@@ -229,6 +241,7 @@ impl EventLoop {
                 self.control.report_closed(segment);
             }
         }
+
         for event in events.iter() {
             match event.token() {
                 WAKE => {}
@@ -236,15 +249,19 @@ impl EventLoop {
                 Token(token) => self.enqueue(token - FIRST_CONNECTION),
             }
         }
+
+        // A connection that is queued again waits for the next turn.
         for _ in 0..self.ready.len() {
             if let Some(index) = self.ready.pop_front() {
                 self.serve(index, now);
             }
         }
+
         self.sync_if_due(now);
         self.release_forwarded(now);
         self.wake_waiting(now);
         self.service.check_readiness(now);
+
         if self.next_tick.is_some_and(|tick| tick <= now) {
             self.tick(now);
         }
@@ -256,10 +273,18 @@ impl EventLoop {
         if !self.ready.is_empty() {
             return Some(Duration::ZERO);
         }
-        let next = self.next_tick.into_iter().chain(self.next_sync).chain(self.control.stop_by());
-        let next = next.chain(self.waiting.values().copied()).chain(self.service.poll_timeout());
-        let next = next.chain(self.counters.warnings.poll_timeout()).min();
-        let next = next.map(|moment| moment.since(self.clock.moment()));
+
+        let timers = [
+            self.next_tick,
+            self.next_sync,
+            self.control.stop_by(),
+            self.waiting.values().copied().min(),
+            self.service.poll_timeout(),
+            self.counters.warnings.poll_timeout(),
+        ];
+        let earliest = timers.into_iter().flatten().min();
+        let next = earliest.map(|moment| moment.since(self.clock.moment()));
+
         // A relay's spool may have to be synced without an event.
         let forwarding = self.options.forward.as_ref().map(|_| FAST_TICK);
         next.into_iter().chain(forwarding).min()
@@ -269,26 +294,14 @@ impl EventLoop {
         self.accept_again = false;
         let reloaded = self.auth.reload_if_due(now);
         self.report_reload(now, reloaded);
+
         loop {
-            let accepted = match &self.listener {
-                Some(listener) => listener.accept(),
-                None => return,
-            };
-            match accepted {
-                Ok((_, peer)) if self.reject_if_over_limit(peer.ip(), now) => {
-                    stats::add(&self.counters.connections, 1);
-                }
-                Ok((stream, peer)) => {
-                    stats::add(&self.counters.connections, 1);
-                    if self.connections.len() >= self.options.connections_max {
-                        self.evict_connection(now, None);
-                    }
-                    // An error here means that the client has already disconnected.
-                    let _gone = self.add(stream, peer.ip(), now);
-                }
+            let Some(listener) = &self.listener else { return };
+            let (stream, peer) = match listener.accept() {
+                Ok(accepted) => accepted,
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => return,
-                Err(error) if error.kind() == io::ErrorKind::ConnectionAborted => {}
-                Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
+                Err(error) if error.kind() == io::ErrorKind::ConnectionAborted => continue,
+                Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
                 Err(error) => {
                     // Out of descriptors or memory: close one connection and retry soon.
                     self.evict_connection(now, Some(&error));
@@ -296,13 +309,26 @@ impl EventLoop {
                     self.next_tick = Some(now.after(FAST_TICK));
                     return;
                 }
+            };
+
+            let is_rejected = self.reject_if_over_limit(peer.ip(), now);
+            stats::add(&self.counters.connections, 1);
+            if is_rejected {
+                continue;
             }
+
+            if self.connections.len() >= self.options.connections_max {
+                self.evict_connection(now, None);
+            }
+            // An error here means that the client has already disconnected.
+            let _gone = self.add(stream, peer.ip(), now);
         }
     }
 
     fn add(&mut self, stream: TcpStream, address: IpAddr, now: Moment) -> io::Result<()> {
         let mut socket = Socket::accepted(stream);
         self.auth.encrypt(&mut socket)?;
+
         let (host, port) = match self.options.advertise.clone() {
             Some(advertised) => advertised,
             None => {
@@ -310,15 +336,19 @@ impl EventLoop {
                 (local.ip().to_string(), local.port())
             }
         };
+
         let token = Token(FIRST_CONNECTION + self.connections.vacant_key());
         transport::socket::register(self.poll.registry(), socket.source(), token)?;
-        let broker = Broker::new(host, port, names::is_topic).taking_ends();
-        let broker = broker.serving_evidence(self.options.forward.is_none());
-        let broker = broker.with_logins(self.auth.logins());
+
+        let broker = Broker::new(host, port, names::is_topic)
+            .taking_ends()
+            .serving_evidence(self.options.forward.is_none())
+            .with_logins(self.auth.logins());
         let bytes_max = self.options.connection_bytes_max;
-        self.connections.insert(Connection::new((socket, address), broker, bytes_max, now));
+        self.connections.insert(Connection::new(socket, address, broker, bytes_max, now));
         *self.open_by_address.entry(address).or_default() += 1;
         self.count_open();
+
         let soon = now.after(FAST_TICK);
         self.next_tick = Some(self.next_tick.map_or(soon, |tick| tick.min(soon)));
         Ok(())
@@ -338,9 +368,11 @@ impl EventLoop {
     fn serve(&mut self, index: usize, now: Moment) {
         let Some(connection) = self.connections.get_mut(index) else { return };
         connection.queued = false;
+
         connection.input.borrow(&mut self.spare_buffers);
         let served = self.serve_within_budget(index, now);
         self.connections[index].input.give_back(&mut self.spare_buffers);
+
         match served {
             Ok(true) => self.enqueue(index),
             Ok(false) => {}
@@ -353,6 +385,7 @@ impl EventLoop {
     fn serve_within_budget(&mut self, index: usize, now: Moment) -> Result<bool, End> {
         let connection = &mut self.connections[index];
         connection.flush(now)?;
+
         let mut drained = connection.has_ended();
         for _ in 0..READS_PER_TURN {
             self.handle_frames(index, now)?;
@@ -369,9 +402,11 @@ impl EventLoop {
                 }
             }
         }
+
         let all_handled = self.handle_frames(index, now)?;
         let connection = &mut self.connections[index];
         connection.flush(now)?;
+
         // A relay does not keep a departed client's connection: its next hop may be down for days,
         // and reconnecting clients would pile up. A sync is quick enough to await.
         let is_abandoned = self.options.forward.is_some() && connection.closed_while_holding();
@@ -379,6 +414,7 @@ impl EventLoop {
         if all_handled && connection.has_ended() && is_over {
             return Err(End::Gone);
         }
+
         // Nothing is read or handled while responses are backed up or being read. Socket readiness,
         // the next sync or the read thread requeues the connection.
         let waits = connection.replies.is_blocking() || (drained && all_handled);
@@ -395,6 +431,7 @@ impl EventLoop {
             if arrived.replies.is_backed_up() {
                 return Ok(false);
             }
+
             let frame_bytes = arrived.frame.len();
             let was_holding = arrived.replies.is_holding();
             let Request { frame, broker, replies } = arrived;
@@ -404,6 +441,7 @@ impl EventLoop {
                 self.waiting.insert(index, until);
                 return Ok(true);
             }
+
             self.waiting.remove(&index);
             if replies.is_holding() && !was_holding {
                 self.holding.push(index);
@@ -435,6 +473,7 @@ impl EventLoop {
                 self.next_sync = None;
             }
         }
+
         let in_doubt = self.service.sync(now);
         for index in std::mem::take(&mut self.holding) {
             let Some(connection) = self.connections.get_mut(index) else { continue };
@@ -454,29 +493,33 @@ impl EventLoop {
     fn release_forwarded(&mut self, now: Moment) {
         let Some(forwarder) = self.service.forwarder() else { return };
         forwarder.maintain(now);
+
         let warnings = &self.counters.warnings;
         if warnings.is_due(now, NEXT_HOP)
             && let Some(obstacle) = forwarder.obstacle(now)
         {
             warnings.record(now, NEXT_HOP, || obstacle);
         }
+
         let mut released = Vec::new();
         self.holding.retain(|index| {
             let Some(connection) = self.connections.get_mut(*index) else { return false };
             let answer_for = |placed: &_| forwarder.answer_for(placed);
-            let has_released = match connection.needs_notice(now) {
-                true => connection.replies.push_notice(answer_for).map(|()| true),
-                false => connection.replies.release_answered(answer_for),
+            let has_released = if connection.needs_notice(now) {
+                connection.replies.push_notice(answer_for).map(|()| true)
+            } else {
+                connection.replies.release_answered(answer_for)
             };
             match has_released {
                 Ok(false) => {}
-                Ok(true) => released.push((*index, true)),
-                Err(_encode) => released.push((*index, false)),
+                Ok(true) => released.push((*index, Ok(()))),
+                Err(error) => released.push((*index, Err(error))),
             }
             connection.replies.is_holding()
         });
-        for (index, is_good) in released {
-            if is_good && self.connections[index].flush(now).is_ok() {
+
+        for (index, encoded) in released {
+            if encoded.is_ok() && self.connections[index].flush(now).is_ok() {
                 // Reading may have been paused while its responses were backed up.
                 self.enqueue(index);
             } else {
@@ -491,23 +534,28 @@ impl EventLoop {
         let has_progress = self.service.take_progress() || has_read;
         let due = self.waiting.iter().filter(|(_, until)| has_progress || **until <= now);
         let due: Vec<usize> = due.map(|(index, _)| *index).collect();
-        due.into_iter().for_each(|index| self.enqueue(index));
+        for index in due {
+            self.enqueue(index);
+        }
     }
 
     fn tick(&mut self, now: Moment) {
         if self.accept_again {
             self.accept(now);
         }
+
         self.spare_buffers.truncate(1);
         self.limit_buffers(now);
+
         let mut watched = self.accept_again;
-        for index in self.connections.iter().map(|(index, _)| index).collect::<Vec<_>>() {
+        for index in self.connection_indices() {
             let connection = &self.connections[index];
             match connection.overdue(&self.options, now) {
                 Some(refusal) => self.close(index, Some(refusal)),
                 None => watched |= connection.is_watched(),
             }
         }
+
         let idle = self.connections.is_empty() && !watched;
         let tick = if watched { FAST_TICK } else { SLOW_TICK };
         self.next_tick = (!idle).then(|| now.after(tick));
@@ -520,9 +568,11 @@ impl EventLoop {
         if total <= BUFFERED_BYTES_MAX {
             return;
         }
+
         let refusal = Refusal::TooManyConnections;
         let text = || "closed connections whose buffers exceed 4 GiB; add receivers".to_owned();
         self.counters.warnings.record_cause(now, refusal.name(), "buffers", text);
+
         let mut largest = BinaryHeap::from_iter(sizes);
         while total > BUFFERED_BYTES_MAX
             && let Some((bytes, index)) = largest.pop()
@@ -536,6 +586,7 @@ impl EventLoop {
         if let Some(refusal) = refusal {
             self.counters.refuse(refusal);
         }
+
         if let Some(mut connection) = self.connections.try_remove(index) {
             connection.socket.close();
             if let Some(open) = self.open_by_address.remove(&connection.address)
@@ -544,6 +595,7 @@ impl EventLoop {
                 self.open_by_address.insert(connection.address, open - 1);
             }
         }
+
         self.holding.retain(|holding| *holding != index);
         self.waiting.remove(&index);
         self.count_open();
@@ -566,6 +618,7 @@ impl EventLoop {
             // No warning: a silent disconnect may be a load balancer's health check.
             End::Gone | End::Broken(_) => (Refusal::TlsHandshake, None),
         };
+
         if let Some(why) = why {
             self.report_client(index, now, refusal, &why);
         }
@@ -597,6 +650,7 @@ impl EventLoop {
         if open < self.options.connections_per_address_max {
             return false;
         }
+
         let refusal = Refusal::TooManyFromAddress;
         self.counters.refuse(refusal);
         self.counters.warnings.record(now, refusal.name(), || {
@@ -605,6 +659,7 @@ impl EventLoop {
                  --connections-per-address-max"
             )
         });
+
         // The address may be a load balancer's, whose clients must take turns.
         let idle =
             self.connections.iter().filter(|(_, it)| it.address == address && !it.is_watched());
@@ -624,10 +679,9 @@ impl EventLoop {
             }
             Some(error) => format!("cannot accept a connection with {open} already open: {error}"),
         });
-        let eviction_rank = |index: &usize| self.connections[*index].eviction_rank();
-        if let Some(index) =
-            self.connections.iter().map(|(index, _)| index).min_by_key(eviction_rank)
-        {
+
+        let lowest = self.connections.iter().min_by_key(|(_, it)| it.eviction_rank());
+        if let Some((index, _)) = lowest {
             self.close(index, Some(refusal));
         }
     }

@@ -7,37 +7,10 @@
 //! would be duplicated. While the next hop takes nothing, the relay therefore *defers* new batches:
 //! it refuses them with a retriable error, so that they can go to another relay.
 //!
-//! A relay replaces the store with a spool and sender, and resolves each batch independently. It
-//! does not split rejected batches while the producer waits, because the producer would split them
-//! too and resend delivered parts. While it waits for the next hop, it keeps its producers from
-//! timing out with notices. Withdrawing its copy would not do, because the next hop may already
-//! have it. It remembers 16,384 rejected ranges; producers of older batches must retry.
-//!
-//! With `--forward-ack delivered`, redundant relays add no duplicates while the next hop is slow or
-//! down:
-//!
-//! * A relay that already has a batch keeps it until its next hop is back. It tells the producer so
-//!   every half second, and the producer keeps waiting. Its `acknowledgement.deadline` must be at
-//!   least 1 s. Other Kafka producers time out and resend instead.
-//! * A relay takes no new batches once its next hop is unreachable, or their topic has made no
-//!   progress for 4 s. Producers then try other relays or the standby. A stalled topic occasionally
-//!   takes one more batch, to test whether its pending ones are at fault.
-//!
-//! Relays have these limits:
-//!
-//! * Keys do not select the Kafka partition through a relay, since that would require repacking
-//!   batches. Connect directly if you need order per key.
-//! * If a relay or a producer ends while batches wait for the next hop, or their connection breaks,
-//!   those batches can be duplicated.
-//! * A relay with a full spool returns a retriable error; it never evicts batches.
-//! * A batch for a missing or forbidden topic waits in the spool. With `delivered`, it holds up the
-//!   other batches of its request, and for other Kafka producers its connection.
-//! * With `delivered`, a producer that half-closes its connection gets no acknowledgement, although
-//!   its batches are forwarded.
-//!
-//! With `stored`, the producer counts rejected records as delivered, and `verify` shows them as
-//! missing. The relay's exit summary counts them as `given up`. Batches from other Kafka producers
-//! are dead-lettered whole. Set `spool.sync` in the forwarding URL to survive power loss.
+//! Each batch is resolved independently. A rejected batch is not split while its producer waits,
+//! because the producer would split it too and resend delivered parts. While the next hop has not
+//! answered, notices keep the producer from timing out. Withdrawing the relay's copy would not do,
+//! because the next hop may already have it.
 
 use std::collections::{HashMap, VecDeque};
 use std::io;
@@ -82,12 +55,25 @@ pub(crate) struct Forwarder {
     topics: HashMap<String, Topic>,
     topics_max: usize,
     counters: Arc<Counters>,
-    /// When progress was last observed, and the number of resolved records at that time.
-    last_progress: (Moment, u64),
-    /// Why the spool refused a batch and when, until it takes one or has had time to make room.
-    spool_failure: Option<(String, Moment)>,
+    /// `None` until the progress is first observed.
+    last_progress: Option<Observed>,
+    /// It is kept until the spool takes a batch or has had time to make room.
+    spool_failure: Option<SpoolFailure>,
     /// The progress of the ends when [`Forwarder::take_ends_progress`] was last called.
     ends_progress: u64,
+}
+
+/// The number of records that were sent or lost, and since when it has been that.
+#[derive(Clone, Copy)]
+struct Observed {
+    resolved: u64,
+    since: Moment,
+}
+
+/// Why the spool refused a batch, and when.
+struct SpoolFailure {
+    cause: String,
+    at: Moment,
 }
 
 struct Topic {
@@ -119,7 +105,9 @@ impl Topic {
         let interval = PROBE_INTERVAL_MIN.saturating_mul(2u32.saturating_pow(self.probes));
         let interval = interval.min(PROBE_INTERVAL_MAX);
         let is_due = self.samples.back().is_some_and(|(_, at)| now.since(*at) >= interval);
-        self.probes += u32::from(is_due);
+        if is_due {
+            self.probes += 1;
+        }
         is_due
     }
 
@@ -139,7 +127,7 @@ impl Forwarder {
     pub(crate) fn new(relay: Relay, acknowledge: Acknowledge, options: &Options) -> Self {
         Self {
             counters: relay.counters(),
-            last_progress: (Moment(0), 0),
+            last_progress: None,
             spool_failure: None,
             ends_progress: 0,
             relay,
@@ -172,20 +160,23 @@ impl Forwarder {
         {
             return Ok(Appended { partition: index, base_offset, is_duplicate: true });
         }
+
         if may_defer && self.holds() && self.defers(topic, now) {
             return Err(AppendError::NextHop);
         }
+
         let body = &batch.bytes[HEADER_BYTES..];
         let number =
             self.relay.ingest(&relay::Incoming { topic, key: None, header: &batch.header, body });
         let base_offset = number.map_err(|error| match error {
             IngestError::TooLarge => AppendError::TooLarge,
             IngestError::Unavailable(error) => {
-                self.spool_failure = Some((error.to_string(), now));
+                self.spool_failure = Some(SpoolFailure { cause: error.to_string(), at: now });
                 AppendError::Storage(io::Error::other(error))
             }
         })?;
         self.spool_failure = None;
+
         if let Some(known) = self.topics.get_mut(topic) {
             known.record(base_offset, now);
         }
@@ -207,15 +198,19 @@ impl Forwarder {
             self.relay.ingest_watermarks(ends);
             return Ok(true);
         }
+
         if waits_until.is_none() && !self.relay.ingest_ends(ends) {
             return Ok(false);
         }
+
         let waiting = self.relay.ends();
         let is_waiting = |end: &End| waiting.untold().iter().any(|it| it.instance == end.instance);
         let is_told = !ends.iter().any(is_waiting);
         let is_safe = is_told || !waiting.has_unsaved();
+        let needs_no_wait = !self.holds() || waiting.is_settled();
+        let is_done = is_told || (is_safe && needs_no_wait);
+
         let until = waits_until.unwrap_or(now.after(ENDS_WAIT));
-        let is_done = is_told || is_safe && (!self.holds() || waiting.is_settled());
         if is_done || now >= until { Ok(is_safe) } else { Err(until) }
     }
 
@@ -234,19 +229,26 @@ impl Forwarder {
         if !known.is_stalled(self.relay.progress(), now) {
             return false;
         }
+
         // The other partitions of the topic would take them.
         let is_of_partition = |it: &BlockedQueue| it.topic == topic && it.partition.is_some();
-        !self.counters.blocked(now).iter().any(is_of_partition) && !known.take_probe(now)
+        if self.counters.blocked(now).iter().any(is_of_partition) {
+            return false;
+        }
+
+        let is_probe = known.take_probe(now);
+        !is_probe
     }
 
     /// Returns why the relay cannot take batches now, if it cannot.
     pub(crate) fn unready_cause(&mut self, now: Moment) -> Option<String> {
         // Only a batch can show that the spool works again, and none comes while the relay is not
         // ready.
-        self.spool_failure.take_if(|(_, at)| now.since(*at) >= SPOOL_RETRY_AFTER);
-        if let Some((cause, _)) = &self.spool_failure {
+        self.spool_failure.take_if(|failure| now.since(failure.at) >= SPOOL_RETRY_AFTER);
+        if let Some(SpoolFailure { cause, .. }) = &self.spool_failure {
             return Some(format!("cannot spool records: {cause}"));
         }
+
         let is_cut_off = self.holds() && self.counters.is_offline();
         is_cut_off.then(|| "cannot reach the next hop".to_owned())
     }
@@ -260,18 +262,20 @@ impl Forwarder {
     /// [`STALL_WARNING_AFTER`].
     pub(crate) fn obstacle(&mut self, now: Moment) -> Option<String> {
         let stats = self.counters.sender();
-        let ended = losses::sent_or_lost(&stats);
-        let (since, ended_then) = self.last_progress;
-        if stats.stored == 0 || ended != ended_then || since == Moment(0) {
-            self.last_progress = (now, ended);
+        let resolved = losses::sent_or_lost(&stats);
+        let stored = stats.stored;
+        let stalled = self.last_progress.filter(|last| stored > 0 && last.resolved == resolved);
+        let Some(Observed { since, .. }) = stalled else {
+            self.last_progress = Some(Observed { resolved, since: now });
+            return None;
+        };
+        if now.since(since) < STALL_WARNING_AFTER {
             return None;
         }
-        (now.since(since) >= STALL_WARNING_AFTER).then(|| {
-            let stored = stats.stored;
-            let errors = stats.delivery_errors();
-            let cause = if errors.is_empty() { "no acknowledgement yet" } else { &errors };
-            format!("cannot forward to the next hop, {stored} records waiting: {cause}")
-        })
+
+        let errors = stats.delivery_errors();
+        let cause = if errors.is_empty() { "no acknowledgement yet" } else { &errors };
+        Some(format!("cannot forward to the next hop, {stored} records waiting: {cause}"))
     }
 
     /// Returns the outcome of forwarding the batch `placed`: `Ok` if it was delivered, or the Kafka
@@ -310,9 +314,11 @@ impl Forwarder {
         if let Some(known) = self.topics.get(topic) {
             return Ok(known.index);
         }
-        let index = match self.topics.len() {
-            count if count < self.topics_max => count,
-            _ => self.forget_idle_topic().ok_or(AppendError::TooManyTopics(self.topics_max))?,
+
+        let index = if self.topics.len() < self.topics_max {
+            self.topics.len()
+        } else {
+            self.forget_idle_topic().ok_or(AppendError::TooManyTopics(self.topics_max))?
         };
         self.topics.insert(
             topic.to_owned(),
@@ -328,7 +334,9 @@ impl Forwarder {
             topic.last_batch.is_none_or(|number| self.relay.progress().of(number).is_some())
         };
         let idle = self.topics.iter().filter(|(_, topic)| is_idle(topic));
-        let name = idle.min_by_key(|(_, topic)| topic.last_batch)?.0.clone();
+        let (name, _) = idle.min_by_key(|(_, topic)| topic.last_batch)?;
+        let name = name.clone();
+
         let index = self.topics.remove(&name)?.index;
         self.window.forget_from(index, 0);
         Some(index)

@@ -28,8 +28,12 @@ pub(crate) fn is_reached_by(local: SocketAddr, host: &str, port: u16) -> bool {
         _ => host.parse(),
     };
     let Ok(ip) = ip else { return false };
+    if port != local.port() {
+        return false;
+    }
+
     let is_ours = || ip.is_loopback() || ip.is_unspecified() || source_of(ip).ok() == Some(ip);
-    port == local.port() && (ip == local.ip() || (local.ip().is_unspecified() && is_ours()))
+    ip == local.ip() || (local.ip().is_unspecified() && is_ours())
 }
 
 /// Returns the source address for packets to `ip`, which equals `ip` if it is a local address. This

@@ -30,47 +30,20 @@
 //!
 //! # Untrusted input
 //!
-//! * Oversized requests: Lengths are checked first, and buffers grow only as data arrives.
-//! * Decompression bombs: A batch may expand to 16 MiB.
-//! * Malformed batches: Checksums, counts, offsets and lengths are validated before storing.
-//! * Slow clients: The handshake, authentication and first request must finish within 4.8 s. Later
-//!   requests must arrive at 1 KiB/s.
-//! * Connection floods: `--connections-max`, and `--connections-per-address-max` if it is set. All
-//!   buffers together are limited to 4 GiB. Connections without a request are closed first, then
-//!   idle ones.
-//! * Path traversal: Topic names are validated before they become file names.
-//! * Terminal escapes: `logdrive cat` escapes control characters on a terminal. Piped output is
-//!   raw.
+//! | Threat | Defence |
+//! |---|---|
+//! | Oversized requests | Lengths are checked first, and buffers grow only as data arrives. |
+//! | Decompression bombs | A batch may expand to [`Options::batch_bytes_decompressed_max`]. |
+//! | Malformed batches | Checksums, counts, offsets and lengths are validated before storing. |
+//! | Slow clients | [`Options::first_frame_timeout`] and [`Options::progress_timeout`] apply. |
+//! | Connection floods | [`Options::connections_max`] applies, and a limit per address if set. |
+//! | Path traversal | Topic names are validated before they become file names. |
+//!
+//! At a connection limit, connections without a request are closed first, then idle ones.
 //!
 //! SASL allows one attempt per connection. A world-writable directory is refused.
 //!
-//! # Limits
-//!
-//! A connection takes about 1 KiB of the receiver's memory between requests. The kernel's sockets
-//! and TLS sessions need more. Duplicate detection keeps up to 48 MiB of entries. A stop saves them
-//! in the file `clean-stop`, of about 60 MiB at most, and a stop and a start hold that file in
-//! memory. A request that arrives in parts is buffered until it is complete, up to 4 MiB per
-//! connection and 4 GiB in all.
-//!
-//! A receiver holds up to `--topics-max` topics (1,024). At the limit, a new topic replaces one
-//! that retention has emptied. If that one returns, its offsets start again at 0, as after deleting
-//! a Kafka topic. If no topic is empty, the producer gets a retriable error that names the flag.
-//!
-//! A relay replaces a topic whose latest batch has been forwarded. A late retry for that topic is
-//! then forwarded again.
-//!
-//! # Health
-//!
-//! A receiver reports `errors` while it cannot store and for 5 minutes after it refuses a batch,
-//! and `degraded` for 5 minutes after it reaches a connection limit and while retention has to skip
-//! a file. A relay also reports the problems of its next hop. `top` and `logdrive metrics` see only
-//! a relay's spool, and report `offline` once a record has waited there for 10 s.
-//!
-//! On a receiver, `/ready` returns 503 while it cannot store: the disk is full, below `--reserve`,
-//! not writable, or has not responded for 5 s. It checks the free space twice a second. Other
-//! faults show when a write fails; it then tests the disk at that rate, so it becomes ready again
-//! without traffic. A relay is not ready for 5 s after its spool refuses a batch and, with
-//! `--forward-ack delivered`, while its next hop is unreachable.
+//! `docs/commands.md` lists the limits on memory and topics, and what a relay does in an outage.
 
 // This folder may use `inspect` and the lower layers, but no ring or spool directly.
 
@@ -143,12 +116,24 @@ const DROP_DEADLINE: Duration = Duration::from_secs(1);
 /// A running receiver. Thread-safe. Dropping it stops it.
 ///
 /// ```
-/// # use logdrive::receiver::*;
-/// # fn example() -> Result<(), Box<dyn std::error::Error>> {
-/// let receiver = Receiver::start(Options::new("127.0.0.1:0".parse()?, "logs"))?;
-/// println!("send to receivers://{}/app", receiver.local_addr());
-/// receiver.wait()?;
-/// # Ok(()) }
+/// use std::time::Duration;
+///
+/// use logdrive::receiver::{Options, Receiver};
+///
+/// let dir = tempfile::tempdir()?;
+/// let mut options = Options::new("127.0.0.1:0".parse()?, dir.path().join("logs"));
+/// options.keep_bytes = Some(10 << 30);
+/// let receiver = Receiver::start(options)?;
+///
+/// let url = format!("receivers://{}/app?name=shop", receiver.local_addr());
+/// # let url = format!("{url}&ring.dir={}/rings", dir.path().display());
+/// let log = logdrive::Client::open(&url)?;
+/// logdrive::info!(log, "order {} accepted", 4711);
+/// log.close(Duration::from_secs(30))?;
+///
+/// let stats = receiver.shutdown(Duration::from_secs(5))?;
+/// assert_eq!(stats.records, 1);
+/// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```
 pub struct Receiver {
     local_addr: SocketAddr,
@@ -162,14 +147,6 @@ pub struct Receiver {
 }
 
 /// A handle for reading a receiver's statistics from any thread, even after it stops.
-///
-/// ```
-/// # use logdrive::receiver::*;
-/// # fn example(receiver: Receiver) -> Result<(), Box<dyn std::error::Error>> {
-/// let observer = receiver.observer();
-/// std::thread::spawn(move || println!("{} records", observer.stats().records));
-/// # Ok(()) }
-/// ```
 #[derive(Clone)]
 pub struct Observer {
     counters: Arc<Counters>,
@@ -195,12 +172,17 @@ impl Observer {
 /// A handle for stopping a receiver or reloading its credentials from any thread.
 ///
 /// ```
-/// # use logdrive::receiver::*;
-/// # fn example(receiver: Receiver) -> Result<(), Box<dyn std::error::Error>> {
+/// use std::time::Duration;
+///
+/// use logdrive::receiver::{Options, Receiver};
+///
+/// let dir = tempfile::tempdir()?;
+/// let receiver = Receiver::start(Options::new("127.0.0.1:0".parse()?, dir.path().join("logs")))?;
+///
 /// let stopper = receiver.stopper();
-/// std::thread::spawn(move || stopper.stop(std::time::Duration::from_secs(5)));
+/// std::thread::spawn(move || stopper.stop(Duration::from_secs(5)));
 /// receiver.wait()?;
-/// # Ok(()) }
+/// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```
 #[derive(Clone)]
 pub struct Stopper {
@@ -250,13 +232,15 @@ impl Receiver {
         let listen = |error| ReceiverError::Listen { address, error };
         let listener = listener::listen(address).map_err(listen)?;
         let local_addr = listener.local_addr().map_err(listen)?;
+
         let poll = Poll::new()?;
         let control = Arc::new(Control::new(Waker::new(poll.registry(), event_loop::WAKE)?));
         let counters = Arc::new(Counters::new(Warnings::new(options.reports.clone())));
         let stopper = Stopper { clock, control: Arc::clone(&control) };
+
         let (sink, forwarding) = match &options.forward {
             Some(forward) => {
-                let relay = start_relay(forward, &options, (clock, local_addr), &control)?;
+                let relay = start_relay(forward, &options, clock, local_addr, &control)?;
                 let observer = relay.observer();
                 let forwarder = Forwarder::new(relay, forward.acknowledge, &options);
                 (Sink::Forward(Box::new(forwarder)), Some(observer))
@@ -272,6 +256,7 @@ impl Receiver {
             let thread = ReadThread::start(&options.dir, control.clone(), counters.clone())?;
             service.set_read_thread(thread);
         }
+
         let mut compression = None;
         if extra.compress {
             compression =
@@ -280,8 +265,7 @@ impl Receiver {
         let retention =
             RetentionThread::start(&options, Arc::clone(&control), Arc::clone(&counters))?;
 
-        let shared = (control, Arc::clone(&counters));
-        let event_loop = EventLoop::new(poll, listener, (service, auth), options, clock, shared)?;
+        let event_loop = EventLoop::new(poll, listener, service, auth, options, clock, control)?;
         let thread = std::thread::Builder::new()
             .name("logdrive-recv".to_owned())
             .spawn(move || event_loop.run_supervised())?;
@@ -359,7 +343,8 @@ impl Receiver {
 fn start_relay(
     forward: &Forward,
     options: &Options,
-    (clock, local): (Clock, SocketAddr),
+    clock: Clock,
+    local: SocketAddr,
     control: &Arc<Control>,
 ) -> Result<Relay, ReceiverError> {
     let mut settings =
@@ -372,6 +357,7 @@ fn start_relay(
         let text = format!("cannot forward to {address}: that is this receiver's own address");
         return Err(ReceiverError::Options(text));
     }
+
     settings.spool.dir.get_or_insert_with(|| options.dir.clone());
     let refusals = match forward.acknowledge {
         Acknowledge::Delivered => RejectionMode::Returned,
@@ -382,6 +368,7 @@ fn start_relay(
             RejectionMode::Split
         }
     };
+
     let control = Arc::clone(control);
     // Waking cannot fail while `control` keeps the descriptor open.
     let on_progress = move || drop(control.wake());

@@ -23,15 +23,6 @@ const WATERMARK_BYTES_MAX: u64 = 1 << 30;
 const CONNECTIONS_LIMIT: usize = 1 << 20;
 
 /// Options of a receiver. Start from [`Options::new`]; every other field has a default.
-///
-/// ```
-/// # use logdrive::receiver::*;
-/// # fn example() -> Result<(), Box<dyn std::error::Error>> {
-/// let mut options = Options::new("127.0.0.1:9092".parse()?, "logs");
-/// options.keep_bytes = Some(10 << 30);
-/// let receiver = Receiver::start(options)?;
-/// # Ok(()) }
-/// ```
 #[derive(Clone, Debug)]
 pub struct Options {
     /// Listen address. Port 0 picks a free port.
@@ -123,14 +114,6 @@ impl ExtraOptions {
 }
 
 /// Relay settings: the server to forward to (the next hop), and when to acknowledge a batch.
-///
-/// ```
-/// # use logdrive::receiver::*;
-/// # fn example(mut options: Options) -> Result<(), Box<dyn std::error::Error>> {
-/// let config = logdrive::Config::from_url("kafka://broker:9092")?;
-/// options.forward = Some(Forward { config, acknowledge: Acknowledge::Delivered });
-/// # Ok(()) }
-/// ```
 #[derive(Clone, Debug)]
 pub struct Forward {
     /// Client configuration for the next hop. Its topic is ignored: batches keep their own.
@@ -140,13 +123,6 @@ pub struct Forward {
 }
 
 /// When a relay acknowledges a batch.
-///
-/// ```
-/// # use logdrive::receiver::*;
-/// # fn example(config: logdrive::Config) -> Result<(), Box<dyn std::error::Error>> {
-/// let forward = Forward { config, acknowledge: Acknowledge::Stored };
-/// # Ok(()) }
-/// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub enum Acknowledge {
     /// After the next hop acknowledges it. Permanent rejections are returned to the producer.
@@ -217,10 +193,6 @@ impl Options {
 
     /// Validates the options. The error names the option, its value and the valid range.
     pub(crate) fn check(&self) -> Result<(), String> {
-        let interval = match self.sync {
-            Sync::None | Sync::Batch => Duration::from_millis(1),
-            Sync::Interval(interval) => interval,
-        };
         if self.forward.is_some() && self.sync != Sync::None {
             return Err(
                 "sync must be none for a relay: set spool.sync in the forwarding URL instead"
@@ -230,19 +202,25 @@ impl Options {
         if self.forward.is_some() && (self.keep.is_some() || self.keep_bytes.is_some()) {
             return Err("keep and keep_bytes do not apply to a relay".into());
         }
-        check("sync", interval.as_millis(), 1, 5_000)?;
+
+        if let Sync::Interval(interval) = self.sync {
+            check("sync", interval.as_millis(), 1, 5_000)?;
+        }
         check("segment_bytes", self.segment_bytes.into(), 1 << 20, (1 << 31) - 1)?;
         check("segment_age (s)", self.segment_age.as_secs().into(), 1, u128::MAX)?;
+
         check("connections_max", self.connections_max as u128, 1, CONNECTIONS_LIMIT as u128)?;
         let per_address = self.connections_per_address_max as u128;
         check("connections_per_address_max", per_address, 1, CONNECTIONS_LIMIT as u128)?;
+
         check("connection_bytes_max", self.connection_bytes_max as u128, 64 << 10, 128 << 20)?;
         let frame_max = self.connection_bytes_max as u128 - 4;
         check("frame_bytes_max", self.frame_bytes_max as u128, 1 << 10, frame_max)?;
-        let (batch_min, batch_max) = (HEADER_BYTES as u128, self.frame_bytes_max as u128);
-        check("batch_bytes_max", self.batch_bytes_max as u128, batch_min, batch_max)?;
+        let batch_max = self.frame_bytes_max as u128;
+        check("batch_bytes_max", self.batch_bytes_max as u128, HEADER_BYTES as u128, batch_max)?;
         let decompressed = self.batch_bytes_decompressed_max as u128;
         check("batch_bytes_decompressed_max", decompressed, 1 << 10, 1 << 30)?;
+
         check("topics_max", self.topics_max as u128, 1, 1 << 20)?;
         check("open_files_max", self.open_files_max as u128, 1, 1 << 20)?;
         check("dedupe_producers_max", self.dedupe_producers_max as u128, 1, 1 << 24)?;

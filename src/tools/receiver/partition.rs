@@ -71,9 +71,10 @@ impl Partition {
         if self.is_full(batch.len() as u64, policy, now) {
             self.roll(policy)?;
         }
+
         let base_offset = self.next_offset;
         let records = base_offset..base_offset + u64::from(record_count);
-        if self.active.as_ref().is_none_or(|active| active.bytes() == 0) {
+        if self.may_be_empty() {
             self.active_since = now;
         }
         if self.active.is_none() {
@@ -81,15 +82,18 @@ impl Partition {
             self.active = Some(created.map_err(|error| self.could_not_create(error))?);
             self.dir_unsynced = true;
         }
+
         let (header, body) = batch
             .split_first_chunk::<HEADER_BYTES>()
             .expect("only validated batches, which have a header, are stored");
         let mut header = *header;
         batch::set_leader_epoch(&mut header, 0);
+
         let active = self.active.as_mut().expect("created above");
         if let Err(error) = active.append(header, body, records.clone()) {
             return Err(self.fail(error));
         }
+
         if let Ok(header) = batch::Header::decode(&header) {
             active.mark_if_ahead(header.max_timestamp);
         }
@@ -104,21 +108,23 @@ impl Partition {
         if self.active.as_ref().is_some_and(|active| active.bytes() == 0) {
             return Ok(());
         }
+
         self.roll(policy)?;
         let created = self.create_segment(self.next_offset, policy);
         let mut segment = created.map_err(|error| self.could_not_create(error))?;
         segment.close();
-        (self.active, self.dir_unsynced) = (Some(segment), true);
+        self.active = Some(segment);
+        self.dir_unsynced = true;
         Ok(())
     }
 
     /// Makes all that was appended durable: data, and the directory entry of a new file.
     pub(crate) fn sync(&mut self) -> Result<(), SegmentFailed> {
         if let Some(active) = &mut self.active {
-            let synced = active.sync_bytes().and_then(|()| match self.dir_unsynced {
-                true => sync_directory(&self.dir),
-                false => Ok(()),
-            });
+            let mut synced = active.sync_bytes();
+            if synced.is_ok() && self.dir_unsynced {
+                synced = sync_directory(&self.dir);
+            }
             if let Err(error) = synced {
                 active.mark_in_doubt();
                 return Err(self.fail(error));
@@ -151,8 +157,10 @@ impl Partition {
 
     /// Returns the offset after the last acknowledged record. Consumers must not read beyond it.
     pub(crate) fn readable_end(&self, policy: &RollPolicy) -> u64 {
-        let unsynced = self.active.as_ref().and_then(Segment::unsynced);
-        unsynced.filter(|_| policy.durable).map_or(self.next_offset, |unsynced| unsynced.start)
+        match self.active.as_ref().and_then(Segment::unsynced) {
+            Some(unsynced) if policy.durable => unsynced.start,
+            Some(_) | None => self.next_offset,
+        }
     }
 
     /// Returns whether the active segment is empty or absent. This is a quick check without disk
@@ -168,6 +176,7 @@ impl Partition {
             if !std::fs::symlink_metadata(&self.dir)?.is_dir() {
                 return Ok(false);
             }
+
             let entries = std::fs::read_dir(&self.dir)?.take(2).collect::<io::Result<Vec<_>>>()?;
             if let [only] = entries.as_slice()
                 && only.file_name().to_str().and_then(layout::parse_segment_name).is_some()
@@ -180,6 +189,7 @@ impl Partition {
             }
             std::fs::remove_dir(&self.dir).map(|()| true)
         };
+
         remove().unwrap_or_else(|_| {
             matches!(self.dir.try_exists(), Ok(false)) && !self.dir.is_symlink()
         })
@@ -190,11 +200,10 @@ impl Partition {
     }
 
     fn is_full(&self, batch_bytes: u64, policy: &RollPolicy, now: Moment) -> bool {
-        self.active.as_ref().is_some_and(|active| {
-            active.bytes() > 0
-                && (active.bytes() + batch_bytes > policy.segment_bytes
-                    || now.since(self.active_since) >= policy.segment_age)
-        })
+        let Some(active) = &self.active else { return false };
+        let is_too_large = active.bytes() + batch_bytes > policy.segment_bytes;
+        let is_too_old = now.since(self.active_since) >= policy.segment_age;
+        active.bytes() > 0 && (is_too_large || is_too_old)
     }
 
     fn roll(&mut self, policy: &RollPolicy) -> Result<(), SegmentFailed> {
@@ -211,8 +220,10 @@ impl Partition {
         let Some(failed) = self.active.take() else {
             return SegmentFailed { error, in_doubt: None };
         };
+
         let in_doubt = failed.unsynced();
         let base_offset = failed.base_offset();
+        // A file that may still exist keeps its name, so the next segment needs another offset.
         if !failed.abandon() && base_offset == self.next_offset {
             self.next_offset += 1;
         }

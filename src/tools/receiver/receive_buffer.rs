@@ -40,6 +40,7 @@ impl ReceiveBuffer {
             self.start = 0;
             self.end = 0;
         }
+
         if self.end == self.bytes.len() {
             if self.start > 0 {
                 self.bytes.copy_within(self.start..self.end, 0);
@@ -73,7 +74,8 @@ impl ReceiveBuffer {
             && let Some(mut spare) = spares.pop()
         {
             spare[..filled.len()].copy_from_slice(filled);
-            (self.start, self.end) = (0, filled.len());
+            self.end = filled.len();
+            self.start = 0;
             self.bytes = spare;
         }
     }
@@ -84,8 +86,10 @@ impl ReceiveBuffer {
         if self.filled().len() > START_BYTES {
             return;
         }
+
         let rest = self.filled().to_vec();
-        (self.start, self.end) = (0, rest.len());
+        self.start = 0;
+        self.end = rest.len();
         let memory = std::mem::replace(&mut self.bytes, rest);
         if memory.len() >= START_BYTES && spares.len() < SPARES_MAX {
             spares.push(memory);

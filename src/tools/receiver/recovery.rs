@@ -33,11 +33,13 @@ pub(crate) fn recover(
 ) -> Result<Partition, StoreError> {
     let incomplete = dir.join(layout::COMPRESSING_FILE);
     file::remove_if_exists(&incomplete).map_err(StoreError::io(&incomplete))?;
+
     let segments = layout::segments(dir).map_err(StoreError::io(dir))?;
     let Some(last) = segments.into_iter().next_back() else {
         return Ok(Partition::new(dir.to_owned(), 0));
     };
     let SegmentFile { base_offset, path } = last;
+
     // After a failed sync, readable data may not be on disk. Retries of it must be stored again,
     // and in a new segment.
     let is_in_doubt = layout::doubt_path(&path).try_exists().map_err(StoreError::io(&path))?;
@@ -49,6 +51,7 @@ pub(crate) fn recover(
         let segment = Segment::existing(path, base_offset, end.bytes);
         return Ok(Partition::in_segment(dir.to_owned(), end.next_offset, segment, now));
     }
+
     let end = End::find(&path, base_offset, |batch, offset| {
         if let Some(producer) = ProducerBatch::of(&batch.header)
             && !is_in_doubt
@@ -57,10 +60,12 @@ pub(crate) fn recover(
         }
     });
     let end = end.map_err(StoreError::io(&path))?;
+
     // A compressed segment is the last one if its successor was removed after a failed write.
     if SegmentReader::open(&path).map_err(StoreError::io(&path))?.is_compressed() {
         return Ok(Partition::new(dir.to_owned(), end.next_offset.max(base_offset + 1)));
     }
+
     let is_appendable = match truncate_and_sync(&path, end.bytes) {
         Ok(()) => !is_in_doubt,
         // The torn tail stays in the segment. Refusing to start would also stop retention.
@@ -68,6 +73,7 @@ pub(crate) fn recover(
         Err(error) => return Err(StoreError::Io { path, error }),
     };
     partition::sync_directory(dir).map_err(StoreError::io(dir))?;
+
     if !is_appendable {
         let next_offset = end.next_offset.max(base_offset + 1);
         return Ok(Partition::new(dir.to_owned(), next_offset));

@@ -143,6 +143,7 @@ impl Replies {
         answer_for: impl Fn(&Appended) -> Option<Result<(), ErrorCode>>,
     ) -> Result<(), EncodeError> {
         self.ready.extend_from_slice(&notice::FRAME);
+
         let mut pending = VecDeque::new();
         while !self.held.is_empty() {
             self.release_answered(&answer_for)?;
@@ -219,6 +220,7 @@ fn apply_forwarding_results(
             None => answers.push(Ok(())),
         }
     }
+
     let partitions = reply.topics.iter_mut().flat_map(|topic| &mut topic.partitions);
     for (partition, answer) in partitions.zip(answers) {
         if let Err(code) = answer {
@@ -231,13 +233,11 @@ fn apply_forwarding_results(
 fn fail_unsynced_batches(reply: &mut ProduceReply, in_doubt: &[InDoubt]) {
     for topic in &mut reply.topics {
         for (partition, placed) in topic.partitions.iter_mut().zip(&topic.placed) {
-            let lost = placed.is_some_and(|placed| {
-                in_doubt.iter().any(|doubt| {
-                    doubt.partition == placed.partition
-                        && doubt.offsets.contains(&placed.base_offset)
-                })
-            });
-            if lost {
+            let Some(placed) = placed else { continue };
+            let covers = |doubt: &InDoubt| {
+                doubt.partition == placed.partition && doubt.offsets.contains(&placed.base_offset)
+            };
+            if in_doubt.iter().any(covers) {
                 partition.outcome = Err(ErrorCode::KafkaStorageError);
             }
         }

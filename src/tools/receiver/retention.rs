@@ -10,10 +10,6 @@
 //! The ends of instances are deleted after the segments that may hold their records.
 //!
 //! A file or directory that cannot be read or deleted is reported, and holds up no other.
-//!
-//! With `--keep-bytes`, active segments go last, unless they have been idle for `--segment-age`. A
-//! segment covers at most an eighth of `--keep` and of `--keep-bytes`, down to 1 s and 1 MiB.
-//! Nothing within the limits is deleted, even on a full disk.
 
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
@@ -104,6 +100,7 @@ impl RetentionThread {
         if limits.age.is_none() && limits.bytes.is_none() {
             return Ok(Self { stop: None, thread: None });
         }
+
         let dir = options.dir.clone();
         let mut retention = Retention {
             dir,
@@ -115,6 +112,7 @@ impl RetentionThread {
             saved_until: None,
             undeletable: HashMap::new(),
         };
+
         let clock = Clock::start();
         let (stop, stops) = mpsc::channel();
         let body = move || {
@@ -168,21 +166,35 @@ impl Retention {
         for file in &mut files {
             file.is_last &= !closed.contains(&file.path);
         }
+
         // Segments that could not be listed or deleted still need their ends.
         let horizon = ends_horizon(&files, self.limits, self.deleted_until, now);
-        if let Some(horizon) = horizon.filter(|_| failures.is_empty()) {
-            failures.extend(self.delete_ends(horizon).map_err(source::error_at(&self.dir)).err());
+        if let Some(horizon) = horizon
+            && failures.is_empty()
+            && let Err(error) = self.delete_ends(horizon)
+        {
+            failures.push(source::error_at(&self.dir)(error));
         }
+
         let mut segments_due = due(files.clone(), self.limits, now);
         let is_due = |file: &&SegmentInfo| segments_due.deleted.contains(&file.path);
         let newest_due = files.iter().filter(is_due).map(|file| file.written_at).max();
         self.deleted_until = self.deleted_until.max(newest_due);
+
         let mut known = std::mem::take(&mut self.undeletable);
         for path in &segments_due.deleted {
-            failures.extend(self.delete(path, known.remove(path)).err());
+            if let Err(failure) = self.delete(path, known.remove(path)) {
+                failures.push(failure);
+            }
         }
-        failures.extend(self.advance(now).err());
-        failures.extend(self.save().err());
+
+        if let Err(failure) = self.advance(now) {
+            failures.push(failure);
+        }
+        if let Err(failure) = self.save() {
+            failures.push(failure);
+        }
+
         // Their successors can be created now, and preserve the partitions' offsets.
         segments_due.rolled.extend(closed);
         // Waking cannot fail while `control` keeps the descriptor open.
@@ -202,6 +214,7 @@ impl Retention {
         let Some(until) = self.limits.age.and_then(|age| now.checked_sub(age)) else {
             return Ok(());
         };
+
         let step = SAVE_INTERVAL.min(self.limits.segment_age);
         let is_due = self.saved_until.is_none_or(|saved| saved + step <= until);
         if is_due && Deleted::path(&self.dir).exists() {
@@ -214,19 +227,26 @@ impl Retention {
     }
 
     fn take_list(&mut self) -> Result<Deleted, SourceError> {
-        let list = self.unsaved.take().map_or_else(|| Deleted::read(&self.dir), Ok);
-        list.map_err(source::error_at(&Deleted::path(&self.dir)))
+        match self.unsaved.take() {
+            Some(list) => Ok(list),
+            None => Deleted::read(&self.dir).map_err(source::error_at(&Deleted::path(&self.dir))),
+        }
     }
 
     /// Deletes the segment at `path`. `known` are its records, if an earlier attempt has read them.
     fn delete(&mut self, path: &Path, known: Option<RecordRanges>) -> Result<(), SourceError> {
         let bytes = fs::metadata(path).map_err(source::error_at(path))?.len();
-        let records = known.map_or_else(|| records_in(path), Ok).map_err(source::error_at(path))?;
+        let records = match known {
+            Some(records) => records,
+            None => records_in(path).map_err(source::error_at(path))?,
+        };
+
         let before = self.take_list()?;
         let mut after = before.clone();
         after.add(records.clone());
         after.before_ms = after.before_ms.max(self.deleted_until.map(unix_ms));
         self.unsaved = Some(after);
+
         let removed = match self.save() {
             Err(failure) if !file::is_disk_full(&failure.error) => Err(failure),
             Ok(()) | Err(_) => fs::remove_file(path).map_err(source::error_at(path)),
@@ -236,6 +256,7 @@ impl Retention {
             self.undeletable.insert(path.to_owned(), records);
             return removed;
         }
+
         stats::add(&self.counters.deleted_bytes, bytes);
         for beside in [layout::torn_path(path), layout::doubt_path(path), layout::ahead_path(path)]
         {
@@ -269,22 +290,22 @@ fn due(mut files: Vec<SegmentInfo>, limits: Limits, now: SystemTime) -> Due {
     // Segments that still take batches go last, so that a quiet topic loses its newest data only if
     // it must.
     files.sort_by_key(|file| (file.is_last && age_of(file) < limits.segment_age, file.written_at));
+
     let mut bytes: u64 = files.iter().map(|file| file.bytes).sum();
     let mut due = Due::default();
     for file in files {
         let age = age_of(&file);
         let is_old = limits.age.is_some_and(|age_max| age > age_max);
         let is_too_much = limits.bytes.is_some_and(|bytes_max| bytes > bytes_max);
-        match file.is_last {
-            false if is_old || is_too_much => {
-                bytes -= file.bytes;
-                due.deleted.push(file.path);
-            }
-            true if (is_old || is_too_much) && file.bytes > 0 => {
-                bytes -= file.bytes;
-                due.rolled.push(file.path);
-            }
-            _kept => {}
+        if !is_old && !is_too_much {
+            continue;
+        }
+
+        bytes -= file.bytes;
+        if !file.is_last {
+            due.deleted.push(file.path);
+        } else if file.bytes > 0 {
+            due.rolled.push(file.path);
         }
     }
     due
@@ -308,7 +329,7 @@ fn ends_horizon(
 
 /// Returns the records that the segment at `path` holds or reports as lost.
 fn records_in(path: &Path) -> io::Result<RecordRanges> {
-    let (mut records, mut scratch) = (RecordRanges::new(), Vec::new());
+    let mut records = RecordRanges::new();
     let mut add = |instance, first: u64, count: u64| {
         let end = first.saturating_add(count);
         let ranges = records.entry(instance).or_default();
@@ -317,6 +338,8 @@ fn records_in(path: &Path) -> io::Result<RecordRanges> {
             Some(_) | None => ranges.push(first..end),
         }
     };
+
+    let mut scratch = Vec::new();
     let mut reader = SegmentReader::open(path)?;
     while let Some(found) = reader.next_found()? {
         let Found::Batch(batch) = found else { continue };
@@ -328,6 +351,7 @@ fn records_in(path: &Path) -> io::Result<RecordRanges> {
             }
         });
         let Ok(survey) = visited else { continue };
+
         for run in survey.runs {
             if let Owner::Ours { instance, first_record } = run.owner {
                 add(instance, first_record, run.count.into());

@@ -131,6 +131,10 @@ impl Service {
         }
     }
 
+    pub(crate) fn counters(&self) -> &Arc<Counters> {
+        &self.counters
+    }
+
     pub(crate) fn set_read_thread(&mut self, read_thread: ReadThread) {
         self.read_thread = Some(read_thread);
     }
@@ -223,6 +227,7 @@ impl Service {
         let (Sink::Store(store), Some(dir)) = (&mut self.sink, segment.parent()) else {
             return Ok(());
         };
+
         let started = store.start_new_segment(dir);
         if let Err(error) = &started {
             let text =
@@ -244,6 +249,7 @@ impl Service {
         let in_doubt = store.sync();
         self.has_new_records = true;
         stats::add(&self.counters.storage_errors, in_doubt.len() as u64);
+
         if let Some(error) = store.take_sync_error() {
             self.storage_check.record_failure(None, 0);
             self.report_storage(now, &format!("cannot sync: {}", with_remedy(&error)));
@@ -330,6 +336,7 @@ impl Service {
             self.counters.refuse(Refusal::InvalidRecord);
             return Ok(ErrorCode::InvalidRecord);
         };
+
         let is_stored = match &mut self.sink {
             Sink::Forward(forwarder) => forwarder.append_ends(&ends, waits_until, now)?,
             Sink::Store(store) => {
@@ -362,21 +369,25 @@ impl Service {
             let index = partition.index;
             let placed = if acks_valid {
                 let records = partition.records.unwrap_or_default();
-                self.place(topic.name, index, records, now).map_err(|unplaced| {
-                    let Unplaced::Refused(refusal) = unplaced else {
+                match self.place(topic.name, index, records, now) {
+                    Ok(placed) => Ok(placed),
+                    Err(Unplaced::Deferred) => {
                         self.counters.deferred.add(1);
                         reply.message = Some(NEXT_HOP);
-                        return ErrorCode::KafkaStorageError;
-                    };
-                    self.counters.refuse(refusal);
-                    if refusal == Refusal::TooManyTopics {
-                        reply.message = Some(TOPIC_LIMIT);
+                        Err(ErrorCode::KafkaStorageError)
                     }
-                    error_code(refusal)
-                })
+                    Err(Unplaced::Refused(refusal)) => {
+                        self.counters.refuse(refusal);
+                        if refusal == Refusal::TooManyTopics {
+                            reply.message = Some(TOPIC_LIMIT);
+                        }
+                        Err(error_code(refusal))
+                    }
+                }
             } else {
                 Err(ErrorCode::InvalidRequiredAcks)
             };
+
             let outcome = placed.map(|placed| placed.base_offset);
             reply.partitions.push(PartitionReply { index, outcome });
             reply.placed.push(placed.ok());
@@ -397,6 +408,7 @@ impl Service {
         if partition != 0 {
             return Err(Refusal::UnknownPartition.into());
         }
+
         // Unwind safety: the validator keeps only a buffer that the next batch overwrites.
         let validated = catch_unwind(AssertUnwindSafe(|| {
             #[cfg(test)]
@@ -410,12 +422,14 @@ impl Service {
             return Err(Refusal::InvalidRecord.into());
         };
         let batch = validated?;
+
         #[cfg(test)]
         assert_ne!(topic, PANICS_IN_STORE, "a defect, for the test of what follows");
         let appended = match &mut self.sink {
             Sink::Store(store) => store.append(topic, &batch, now),
             Sink::Forward(forwarder) => forwarder.append(topic, &batch, self.may_defer, now),
         };
+
         if let Sink::Store(store) = &mut self.sink
             && let Some(forgotten) = store.take_forgotten()
         {
@@ -425,6 +439,7 @@ impl Service {
             }
             self.counters.forget_topic(&forgotten);
         }
+
         let placed =
             appended.map_err(|error| self.report_unplaced(topic, records.len(), error, now))?;
         if placed.is_duplicate {

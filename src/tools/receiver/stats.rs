@@ -17,13 +17,6 @@ use crate::tools::receiver::warnings::Warnings;
 macro_rules! refusals {
     ($($(#[doc = $doc:literal])+ $variant:ident = $name:literal;)+) => {
         /// Why a batch was not stored or a connection was closed.
-        ///
-        /// ```
-        /// # use logdrive::receiver::*;
-        /// # fn example(receiver: Receiver) -> Result<(), Box<dyn std::error::Error>> {
-        /// let oversized = receiver.stats().refused_for(Refusal::TooLarge);
-        /// # Ok(()) }
-        /// ```
         #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
         pub enum Refusal {
             $($(#[doc = $doc])+ $variant,)+
@@ -143,6 +136,7 @@ impl Counters {
             *known = Newest { time_ms: batch.time_ms.max(known.time_ms), ..batch };
             return;
         }
+
         if newest.len() >= topics_max
             && let Some((oldest, _)) = newest.iter().min_by_key(|(_, known)| known.arrived_at)
         {
@@ -195,19 +189,28 @@ impl Counters {
     /// each connection limit that was reached, and for failing retention. Other refused connections
     /// are left out, because port scans and health probes cause them too.
     pub(crate) fn problems(&self, now: Moment) -> Vec<Problem> {
-        use Refusal::{
-            Corrupt, InvalidRecord, InvalidTopic, OldFormat, Storage, TooLarge, TooManyTopics,
-            UnknownPartition,
-        };
-        let (stats, mut recent) = (self.snapshot(), self.recent.lock());
-        let of_producer = [OldFormat, Corrupt, InvalidRecord, TooLarge, InvalidTopic];
-        let reasons = of_producer.into_iter().chain([UnknownPartition, TooManyTopics, Storage]);
-        let problems = reasons.filter_map(|reason| {
-            let (name, total) = (reason.name(), stats.refused_for(reason));
-            let message = format!("batches refused ({name}): {total}; see the receiver's log");
-            recent.has_risen(name, total, now).then(|| Problem::new(ProblemKind::Errors, message))
-        });
-        let mut problems = Vec::from_iter(problems);
+        let stats = self.snapshot();
+        let mut recent = self.recent.lock();
+        let mut problems = Vec::new();
+
+        for reason in [
+            Refusal::OldFormat,
+            Refusal::Corrupt,
+            Refusal::InvalidRecord,
+            Refusal::TooLarge,
+            Refusal::InvalidTopic,
+            Refusal::UnknownPartition,
+            Refusal::TooManyTopics,
+            Refusal::Storage,
+        ] {
+            let name = reason.name();
+            let total = stats.refused_for(reason);
+            if recent.has_risen(name, total, now) {
+                let message = format!("batches refused ({name}): {total}; see the receiver's log");
+                problems.push(Problem::new(ProblemKind::Errors, message));
+            }
+        }
+
         for (reason, flag) in [
             (Refusal::TooManyConnections, "--connections-max and the limit on open files"),
             (Refusal::TooManyFromAddress, "--connections-per-address-max"),
@@ -218,6 +221,7 @@ impl Counters {
                 problems.push(Problem::new(ProblemKind::Degraded, message));
             }
         }
+
         let retention = self.retention_failure.lock().clone();
         problems.extend(retention.map(|failure| Problem::new(ProblemKind::Degraded, failure)));
         problems
@@ -260,14 +264,6 @@ pub(crate) fn add(counter: &AtomicU64, amount: u64) {
 }
 
 /// A snapshot of a receiver's statistics since startup.
-///
-/// ```
-/// # use logdrive::receiver::*;
-/// # fn example(receiver: Receiver) -> Result<(), Box<dyn std::error::Error>> {
-/// let stats = receiver.stats();
-/// println!("{} records in {} bytes", stats.records, stats.bytes);
-/// # Ok(()) }
-/// ```
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Stats {
     /// Connections accepted.
@@ -300,15 +296,6 @@ pub struct Stats {
 }
 
 /// A relay's delivery statistics, including records recovered from earlier runs.
-///
-/// ```
-/// # use logdrive::receiver::*;
-/// # fn example(relay: Receiver) -> Result<(), Box<dyn std::error::Error>> {
-/// if let Some(forwarded) = relay.stats().forwarded {
-///     println!("{} records are waiting", forwarded.stored);
-/// }
-/// # Ok(()) }
-/// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Forwarded {
     /// Records that the next hop acknowledged.

@@ -31,14 +31,14 @@ impl Status {
     ) -> Self {
         let unready_cause = counters.unready_cause(now);
         let sender = relay.map(|relay| relay.health(now));
+
         let mut problems = counters.problems(now);
-        match &sender {
-            Some(health) => problems.extend(health.problems.iter().cloned()),
-            None => {
-                problems
-                    .extend(unready_cause.iter().map(|it| Problem::new(ProblemKind::Errors, it)));
-            }
+        if let Some(health) = &sender {
+            problems.extend(health.problems.iter().cloned());
+        } else if let Some(cause) = &unready_cause {
+            problems.push(Problem::new(ProblemKind::Errors, cause));
         }
+
         let deferred = counters.deferred.value();
         Self { stats, problems, unready_cause, silences: counters.silences(now), deferred, sender }
     }

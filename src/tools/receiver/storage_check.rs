@@ -63,10 +63,12 @@ impl StorageCheck {
 
     fn check(&mut self) -> io::Result<()> {
         check_reserve(&self.root, self.reserve_bytes)?;
+
         let is_full = |disk: FileSystem| disk.total_bytes > 0 && disk.free_bytes < TEST_BYTES_MIN;
         if self.failed.is_none() && FileSystem::of(&self.root).is_ok_and(is_full) {
             self.record_failure(None, 0);
         }
+
         if let Some((dir, bytes)) = &self.failed {
             // The partition may have been removed since.
             let dir = if dir.is_dir() { dir } else { &self.root };

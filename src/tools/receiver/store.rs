@@ -103,8 +103,9 @@ pub(crate) struct Store {
     /// The topic last removed at the topic limit, until [`Store::take_forgotten`] is called.
     forgotten: Option<String>,
     reserve_bytes: u64,
-    /// Whether free disk space exceeded `reserve_bytes` at the last check, and when to check again.
-    room: (bool, Moment),
+    /// Whether free disk space exceeded `reserve_bytes` at the last check.
+    had_room: bool,
+    next_room_check: Moment,
     open_files_max: usize,
     open_files: usize,
     uses: u64,
@@ -151,7 +152,8 @@ impl Store {
             next_search: now,
             forgotten: None,
             reserve_bytes: options.reserve_bytes,
-            room: (true, now),
+            had_room: true,
+            next_room_check: now,
             open_files_max: options.open_files_max,
             open_files: 0,
             uses: 0,
@@ -160,6 +162,7 @@ impl Store {
             sync_error: None,
             root,
         };
+
         let mut summaries = clean_stop::read(&store.root);
         for name in layout::partitions(&store.root).map_err(StoreError::io(&store.root))? {
             let summary = summaries.remove(&name.directory_name());
@@ -184,12 +187,14 @@ impl Store {
         if !self.has_room(now) {
             return Err(storage_check::below_reserve(&self.root, self.reserve_bytes).into());
         }
+
         let index = self.index_of(topic, now)?;
         if let Some(producer) = &batch.producer
             && let Some(base_offset) = self.window.find(index, producer)
         {
             return Ok(Appended { partition: index, base_offset, is_duplicate: true });
         }
+
         self.make_room_for_a_file(index);
         let entry = &mut self.entries[index];
         let was_open = entry.partition.is_open();
@@ -197,6 +202,7 @@ impl Store {
         self.open_files =
             self.open_files + usize::from(entry.partition.is_open()) - usize::from(was_open);
         let base_offset = appended.map_err(|failed| self.record_failure(index, failed))?;
+
         self.mark_dirty(index);
         if let Some(producer) = &batch.producer {
             self.window.insert(index, producer, base_offset);
@@ -210,6 +216,7 @@ impl Store {
         if !self.has_room(now) {
             return Err(storage_check::below_reserve(&self.root, self.reserve_bytes));
         }
+
         let now_ms = self.clock.wall_nanos() / 1_000_000;
         for end in ends {
             let writer = if end.is_watermark() { &mut self.watermarks } else { &mut self.ends };
@@ -228,6 +235,7 @@ impl Store {
     pub(crate) fn start_new_segment(&mut self, dir: &Path) -> io::Result<()> {
         let found = self.entries.iter().position(|entry| entry.partition.dir() == dir);
         let Some(index) = found else { return Ok(()) };
+
         let partition = &mut self.entries[index].partition;
         let was_open = partition.is_open();
         let rolled = partition.start_new_segment(&self.policy);
@@ -248,6 +256,7 @@ impl Store {
                 self.sync_error = Some(self.record_failure(index, failed));
             }
         }
+
         if let Err(error) = self.ends.sync() {
             self.sync_error = Some(error);
         }
@@ -258,12 +267,14 @@ impl Store {
     /// it, and releases the directory.
     pub(crate) fn close(mut self) -> io::Result<()> {
         let _counts_as_downtime = self.uptime.write(self.clock.wall_ms());
+
         let mut by_index = Vec::from_iter(self.entries.iter().map(|it| it.partition.summary()));
         self.window.visit(|index, batch, offset| {
             if let Some(summary) = &mut by_index[index] {
                 summary.add(batch, offset);
             }
         });
+
         let mut summaries = Summaries::new();
         for (entry, summary) in self.entries.iter().zip(by_index) {
             if let Some(summary) = summary
@@ -304,11 +315,11 @@ impl Store {
 
     /// Returns whether free disk space exceeds `reserve_bytes`. Returns true if it is unknown.
     fn has_room(&mut self, now: Moment) -> bool {
-        if self.reserve_bytes > 0 && now >= self.room.1 {
-            let checked = storage_check::check_reserve(&self.root, self.reserve_bytes);
-            self.room = (checked.is_ok(), now.after(ROOM_INTERVAL));
+        if self.reserve_bytes > 0 && now >= self.next_room_check {
+            self.had_room = storage_check::check_reserve(&self.root, self.reserve_bytes).is_ok();
+            self.next_room_check = now.after(ROOM_INTERVAL);
         }
-        self.room.0
+        self.had_room
     }
 
     fn recover(
@@ -322,6 +333,7 @@ impl Store {
         let partition = recovery::recover(&dir, summary, now, |producer, base_offset| {
             self.window.insert(index, &producer, base_offset);
         })?;
+
         self.entries.push(Entry { partition, dirty: false, last_used: 0 });
         if name.partition == 0 {
             self.by_topic.insert(name.topic.clone(), index);
@@ -333,6 +345,7 @@ impl Store {
         if let Some(index) = self.by_topic.get(topic) {
             return Ok(*index);
         }
+
         let name = TopicPartition { topic: topic.to_owned(), partition: 0 };
         let dir = self.root.join(name.directory_name());
         let entry = Entry { partition: Partition::new(dir, 0), dirty: false, last_used: self.uses };
@@ -360,16 +373,24 @@ impl Store {
         if now < self.next_search {
             return Err(full);
         }
+
         let mut candidates: Vec<(&String, usize)> =
             self.by_topic.iter().map(|(topic, index)| (topic, *index)).collect();
         candidates.retain(|(_, index)| self.entries[*index].partition.may_be_empty());
         candidates.sort_by_key(|(_, index)| self.entries[*index].last_used);
-        let removed = |(_, index): &(_, usize)| self.entries[*index].partition.remove_if_empty();
-        let Some((topic, index)) = candidates.into_iter().find(removed) else {
+
+        let mut removed = None;
+        for (topic, index) in candidates {
+            if self.entries[index].partition.remove_if_empty() {
+                removed = Some((topic.clone(), index));
+                break;
+            }
+        }
+        let Some((topic, index)) = removed else {
             self.next_search = now.after(SEARCH_INTERVAL);
             return Err(full);
         };
-        let topic = topic.clone();
+
         self.by_topic.remove(&topic);
         self.forgotten = Some(topic);
         self.open_files -= usize::from(self.entries[index].partition.is_open());
@@ -386,6 +407,7 @@ impl Store {
         if self.entries[index].partition.is_open() || self.open_files < self.open_files_max {
             return;
         }
+
         let open = self.entries.iter().enumerate().filter(|(_, entry)| entry.partition.is_open());
         let Some((oldest, _)) = open.min_by_key(|(_, entry)| entry.last_used) else { return };
         let closed = self.entries[oldest].partition.close_file(&self.policy);
@@ -440,10 +462,12 @@ fn lock_directory(root: &Path) -> Result<File, StoreError> {
         _ => error,
     });
     created.map_err(StoreError::io(root))?;
+
     let mode = std::fs::metadata(root).map_err(StoreError::io(root))?.permissions().mode();
     if mode & 0o002 != 0 {
         return Err(StoreError::WorldWritable(root.to_owned()));
     }
+
     let path = root.join(layout::LOCK_FILE);
     let lock = segments::open_private(&path, OpenOptions::new().write(true).create(true))
         .map_err(StoreError::io(&path))?;

@@ -34,6 +34,7 @@ impl Validator {
             let error = batch::Header::decode(bytes).err();
             return Err(error.map_or(Refusal::Corrupt, |error| reason(&error.into())));
         };
+
         let Self { validate, decompressed_bytes_max, .. } = *self;
         let header =
             batch::validate(header, body, validate, decompressed_bytes_max, &mut self.scratch)

@@ -60,14 +60,15 @@ impl Warnings {
         if !kinds.contains_key(&key) {
             kinds.retain(|_, known| known.pending > 0 || now < known.next);
             if kinds.keys().filter(|(known, _)| *known == kind).count() >= CAUSES_MAX {
-                key.1.clear();
+                key = (kind, String::new());
             }
         }
+
         let first = RateLimit { text: String::new(), pending: 0, next: now };
-        let kind = kinds.entry(key).or_insert(first);
-        kind.text = text();
-        kind.pending += 1;
-        kind.send_if_due(now, to);
+        let limit = kinds.entry(key).or_insert(first);
+        limit.text = text();
+        limit.pending += 1;
+        limit.send_if_due(now, to);
     }
 
     /// Returns whether a warning of this kind would be sent now. Use it to skip a costly diagnosis.
@@ -78,8 +79,9 @@ impl Warnings {
 
     /// Sends the suppressed warnings whose interval has passed.
     pub(crate) fn send_due(&self, now: Moment) {
-        if let Some(to) = &self.to {
-            self.kinds.lock().values_mut().for_each(|kind| kind.send_if_due(now, to));
+        let Some(to) = &self.to else { return };
+        for limit in self.kinds.lock().values_mut() {
+            limit.send_if_due(now, to);
         }
     }
 
@@ -95,6 +97,7 @@ impl RateLimit {
         if self.pending == 0 || now < self.next {
             return;
         }
+
         let text = match self.pending {
             1 => self.text.clone(),
             count => format!("{} (repeated {count} times)", self.text),

@@ -45,7 +45,9 @@ impl Consumers {
     /// the search for an offset is unfinished; call again to continue it.
     pub(super) fn fetch(&mut self, job: &Job, request: &Request<'_>) -> Poll<Vec<PartitionFound>> {
         let bytes_max = usize::try_from(request.bytes_max).unwrap_or(0).min(ANSWER_BYTES_MAX);
-        let (mut found, mut bytes, mut is_searching) = (Vec::new(), 0, false);
+        let mut found = Vec::new();
+        let mut bytes = 0;
+        let mut is_searching = false;
         for topic in &request.topics {
             for wanted in &topic.partitions {
                 let room = bytes_max.saturating_sub(bytes);
@@ -57,6 +59,7 @@ impl Consumers {
                 found.push(answer);
             }
         }
+
         let has_failed = found.iter().any(|answer| answer.error != ErrorCode::None);
         if is_searching && bytes == 0 && !has_failed { Poll::Pending } else { Poll::Ready(found) }
     }
@@ -75,15 +78,21 @@ impl Consumers {
                 _other => Err(OFFSET_OUT_OF_RANGE),
             };
         };
+
         let mut found = PartitionFound { end: end.cast_signed(), ..nothing(wanted.index) };
         let offset = u64::try_from(wanted.offset).map_err(|_| OFFSET_OUT_OF_RANGE)?;
-        let Some(room) = room.filter(|_| offset != end) else { return Ok(found) };
+        let Some(room) = room else { return Ok(found) };
+        if offset == end {
+            return Ok(found);
+        }
+
         let bytes_max = room.min(usize::try_from(wanted.bytes_max).unwrap_or(0));
-        let piece = self.positions.read(dir, (offset, end), bytes_max);
+        let piece = self.positions.read(dir, offset, end, bytes_max);
         let piece = piece.map_err(|_| ErrorCode::KafkaStorageError)?;
         if !(piece.start..end).contains(&offset) {
             return Err(OFFSET_OUT_OF_RANGE);
         }
+
         *is_searching |= piece.is_searching;
         found.start = piece.start.cast_signed();
         found.records = piece.records;
@@ -97,12 +106,17 @@ impl Consumers {
         job: &Job,
         request: &list_offsets::Request<'_>,
     ) -> Poll<Vec<Result<i64, ErrorCode>>> {
-        let (mut found, mut searches) = (Vec::new(), 0);
+        let mut found = Vec::new();
+        let mut searches = 0;
         for topic in &request.topics {
             for &(partition, time) in &topic.partitions {
-                searches += usize::from(time >= 0);
-                let time = if time >= 0 && searches > TIMES_MAX { EARLIEST } else { time };
-                found.push(match self.offset(job, (topic.name, partition), time) {
+                let is_search = time >= 0;
+                if is_search {
+                    searches += 1;
+                }
+                let time = if is_search && searches > TIMES_MAX { EARLIEST } else { time };
+
+                found.push(match self.offset(job, topic.name, partition, time) {
                     Ok(Poll::Pending) => return Poll::Pending,
                     Ok(Poll::Ready(offset)) => Ok(offset.cast_signed()),
                     Err(error) => Err(error),
@@ -117,12 +131,14 @@ impl Consumers {
     fn offset(
         &mut self,
         job: &Job,
-        (topic, partition): (&str, i32),
+        topic: &str,
+        partition: i32,
         time: i64,
     ) -> Result<Poll<u64>, ErrorCode> {
         let Some((dir, end)) = job.files(topic, partition)? else {
             return Ok(Poll::Ready(0));
         };
+
         let offset = match time {
             0.. => self.times.offset_at(dir, time.cast_unsigned(), end),
             EARLIEST => fetch::start_of(dir, end).map(Poll::Ready),

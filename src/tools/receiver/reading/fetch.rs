@@ -31,12 +31,19 @@ pub(crate) struct Fetched {
     pub is_searching: bool,
 }
 
+/// Where a batch starts.
+#[derive(Clone, Copy, Debug)]
+struct Place {
+    /// The base offset of its segment.
+    segment: u64,
+    position: u64,
+}
+
 /// A cache from offsets to file positions.
 #[derive(Debug, Default)]
 pub(crate) struct PositionIndex {
-    /// Per partition directory, maps a batch's base offset to its segment's base offset and its
-    /// byte position.
-    known: HashMap<PathBuf, BTreeMap<u64, (u64, u64)>>,
+    /// The places of batches, by partition directory and base offset.
+    known: HashMap<PathBuf, BTreeMap<u64, Place>>,
     count: usize,
     pub(super) damage: KnownDamage,
 }
@@ -51,7 +58,8 @@ impl PositionIndex {
     pub(crate) fn read(
         &mut self,
         dir: &Path,
-        (offset, end): (u64, u64),
+        offset: u64,
+        end: u64,
         bytes_max: usize,
     ) -> io::Result<Fetched> {
         let segments = layout::live_segments(dir)?;
@@ -60,12 +68,13 @@ impl PositionIndex {
         if !(start..end).contains(&offset) {
             return Ok(fetched);
         }
+
         let first = segments.partition_point(|segment| segment.base_offset <= offset) - 1;
         for segment in &segments[first..] {
             let mut reader = SegmentReader::open(&segment.path)?;
             let known = self.known.get(dir).and_then(|known| known.range(..=offset).next_back());
-            let known = known.filter(|(_, (base, _))| *base == segment.base_offset);
-            let mut position = known.map_or(0, |(_, (_, position))| *position);
+            let known = known.filter(|(_, place)| place.segment == segment.base_offset);
+            let mut position = known.map_or(0, |(_, place)| place.position);
             let mut next = known.map_or(segment.base_offset, |(offset, _)| *offset);
             let search_end = position + SEARCH_BYTES_MAX;
             reader.seek(position)?;
@@ -93,7 +102,7 @@ impl PositionIndex {
                 next = after;
             }
 
-            self.remember(dir, next, (segment.base_offset, position));
+            self.remember(dir, next, Place { segment: segment.base_offset, position });
             if fetched.is_searching || !fetched.records.is_empty() {
                 return Ok(fetched);
             }
@@ -110,12 +119,15 @@ impl PositionIndex {
         self.count = 0;
     }
 
-    fn remember(&mut self, dir: &Path, offset: u64, position: (u64, u64)) {
+    fn remember(&mut self, dir: &Path, offset: u64, place: Place) {
         if self.count >= POSITIONS_MAX {
             self.forget_positions();
         }
+
         let known = self.known.entry(dir.to_owned()).or_default();
-        self.count += usize::from(known.insert(offset, position).is_none());
+        if known.insert(offset, place).is_none() {
+            self.count += 1;
+        }
     }
 }
 
@@ -164,16 +176,16 @@ mod tests {
                     compress(&dir.path().join(layout::segment_name(base_offset)), || true).unwrap();
                 }
             }
-            let fetched = index.read(dir.path(), (offset, 15), 1).unwrap();
+            let fetched = index.read(dir.path(), offset, 15, 1).unwrap();
             assert_eq!(offsets(&fetched), [offset / 3 * 3]);
-            let fetched = index.read(dir.path(), (offset, 15), usize::MAX).unwrap();
+            let fetched = index.read(dir.path(), offset, 15, usize::MAX).unwrap();
             let file_end = (offset / 6 * 6 + 6).min(15);
             assert!(offsets(&fetched).into_iter().eq((offset / 3 * 3..file_end).step_by(3)));
         }
         // Unsynced and deleted batches are not returned.
-        assert_eq!(offsets(&index.read(dir.path(), (6, 9), usize::MAX).unwrap()), [6]);
+        assert_eq!(offsets(&index.read(dir.path(), 6, 9, usize::MAX).unwrap()), [6]);
         std::fs::remove_file(dir.path().join(layout::segment_name(0))).unwrap();
-        let gone = index.read(dir.path(), (2, 15), 1).unwrap();
+        let gone = index.read(dir.path(), 2, 15, 1).unwrap();
         assert_eq!((gone.start, gone.records.len()), (6, 0));
         assert_eq!(start_of(dir.path(), 15).unwrap(), 6);
     }

@@ -102,7 +102,7 @@ fn a_reader_gets_past_damage_anywhere_and_learns_of_it() {
             let mut offset = 0;
             let mut records = 0;
             while offset < 12 {
-                let fetched = index.read(&dir, (offset, 12), 1).unwrap();
+                let fetched = index.read(&dir, offset, 12, 1).unwrap();
                 let header = Header::decode_unchecked(&fetched.records).unwrap();
                 offset = header.base_offset as u64 + header.last_offset_delta as u64 + 1;
                 records += header.record_count;

@@ -49,12 +49,14 @@ impl TimeIndex {
         let segments = layout::live_segments(dir)?;
         let indexes = self.0.entry(dir.to_owned()).or_default();
         indexes.retain(|base, _| segments.first().is_some_and(|first| first.base_offset <= *base));
-        let (time, mut budget) =
-            (SystemTime::UNIX_EPOCH + Duration::from_millis(time_ms), STEP_ENTRIES);
+
+        let time = SystemTime::UNIX_EPOCH + Duration::from_millis(time_ms);
+        let mut budget = STEP_ENTRIES;
         for segment in segments {
             if segment.path.metadata()?.modified()? + CLOCK_TOLERANCE < time {
                 continue;
             }
+
             let entries = indexes.entry(segment.base_offset).or_default();
             if let Some(offset) =
                 search(&segment.path, entries, time_ms.cast_signed(), &mut budget)?
@@ -82,6 +84,7 @@ fn search(
     let mut at = earlier.last().copied().unwrap_or(Entry { position: 0, latest_ms: i64::MIN });
     let mut reader = SegmentReader::open(path)?;
     reader.seek(at.position)?;
+
     while *budget > 0
         && let Some(found) = reader.next_found()?
     {
@@ -90,6 +93,7 @@ fn search(
             let delta = first_record_at(&batch, time_ms).unwrap_or(0);
             return Ok(Some(batch.header.base_offset.cast_unsigned() + delta as u64));
         }
+
         at = Entry {
             position: batch.end(),
             latest_ms: at.latest_ms.max(batch.header.max_timestamp),
