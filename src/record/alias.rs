@@ -79,7 +79,10 @@ const fn known(
 /// wins, except that all trace and span IDs are recognized. This is slow, so cache the result for
 /// each combination of names and types.
 pub(crate) fn meanings(fields: Fields<'_>, accepts_ambiguous: bool) -> Vec<Option<&'static Known>> {
-    let (mut meanings, mut taken) = (vec![None; fields.count()], Vec::new());
+    let mut meanings = vec![None; fields.count()];
+    let mut taken = Vec::new();
+
+    // The first pass leaves out the ambiguous names, so that the others take precedence.
     for accepts_ambiguous in [false, accepts_ambiguous] {
         for ((name, value), meaning) in fields.zip(&mut meanings) {
             let Some(known) = resolve(name, accepts_ambiguous) else { continue };
@@ -87,15 +90,20 @@ pub(crate) fn meanings(fields: Fields<'_>, accepts_ambiguous: bool) -> Vec<Optio
                 Role::Scope | Role::Service | Role::Host => value.kind() == Kind::String,
                 _ => !value.kind().is_nested(),
             };
+            if !fits {
+                continue;
+            }
+
             // All trace and span IDs are kept, because only their values show which one is valid.
-            if fits && matches!(known.role, Role::TraceId | Role::SpanId) {
+            if matches!(known.role, Role::TraceId | Role::SpanId) {
                 *meaning = Some(known);
-            } else if fits && !taken.contains(&known.otel) {
+            } else if !taken.contains(&known.otel) {
                 taken.push(known.otel);
                 *meaning = Some(known);
             }
         }
     }
+
     meanings
 }
 

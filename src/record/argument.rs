@@ -107,6 +107,7 @@ impl<'a> Argument<'a> {
         if let Argument::Other(value) = self {
             return out.push_formatted(name, format_args!("{value}"));
         }
+
         self.with_value(is_c_text(sends_types, flags), |value| match value {
             Value::Signed(_) | Value::Unsigned(_) | Value::Double(_) | Value::Bool(_)
                 if !sends_types =>
@@ -158,6 +159,7 @@ impl<'a> Argument<'a> {
             Argument::Map(fields) => Value::Map(fields),
             Argument::Other(_) => return None,
         };
+
         Some(take(value))
     }
 }

@@ -38,9 +38,10 @@ impl Column {
     /// Returns the part of `value` that is shown, unless it is cut.
     #[inline]
     pub(super) fn shown<'a>(&self, value: &'a [u8]) -> &'a [u8] {
-        match self.is_file_name {
-            true => value.rsplit(|byte| *byte == b'/').next().unwrap_or_default(),
-            false => value,
+        if self.is_file_name {
+            value.rsplit(|byte| *byte == b'/').next().unwrap_or_default()
+        } else {
+            value
         }
     }
 
@@ -70,6 +71,7 @@ impl Column {
             // A line break must keep the tab that follows it.
             out.truncate(out.trim_end_matches('\n').len().max(start));
         }
+
         if self.width_min == 0 {
             return;
         }

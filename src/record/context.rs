@@ -111,13 +111,17 @@ pub(crate) fn write_extended(
             0 => 0,
             _ => 4 + u32::from_le_bytes(*rest.first_chunk()?) as usize,
         };
+
         let (key, rest) = rest.split_at_checked(key_bytes)?;
         let has_context = head[1] & FLAG_CONTEXT != 0;
         let (context, rest) = if has_context { split(rest)? } else { (Fields::default(), rest) };
         Some((key, Section([fields[0], fields[1], context.0]), rest))
     };
     let (key, context, rest) = parts().unwrap_or((&[], Section::EMPTY, rest));
-    head[1] |= if context.is_empty() { 0 } else { FLAG_CONTEXT };
+    if !context.is_empty() {
+        head[1] |= FLAG_CONTEXT;
+    }
+
     out.extend_from_slice(&head);
     out.extend_from_slice(key);
     context.encode(|piece| out.extend_from_slice(piece));
@@ -178,6 +182,7 @@ pub(super) fn visible<'a>(
 
 /// Fills `out` with a record's `own` attributes, followed by the fields of `context`, and returns
 /// the result. A context field is skipped if an earlier attribute has the same name.
+// Not inlined, so that reading a record without a context does not pay for it.
 #[inline(never)]
 pub(crate) fn merge<'a>(
     own: Fields<'_>,
@@ -186,7 +191,9 @@ pub(crate) fn merge<'a>(
 ) -> Fields<'a> {
     out.clear();
     out.extend(own);
-    visible(own, context).for_each(|(_, field)| out.extend(field));
+    for (_, field) in visible(own, context) {
+        out.extend(field);
+    }
     out.fields()
 }
 
@@ -200,25 +207,35 @@ pub(crate) fn merge<'a>(
 fn combine(outer: Fields<'_>, inner: Fields<'_>, out: &mut Vec<u8>) {
     out.clear();
     out.reserve((outer.0.len() + inner.0.len()).min(BYTES_MAX));
-    let (mut count, mut has_omitted) = (0, false);
+
+    let mut count = 0;
+    let mut has_omitted = false;
     for (name, field) in each(outer).chain(each(inner)) {
         let replacement = each(inner).filter(|(other, _)| *other == name).last();
         let is_stale = name == b"span_id" && replacement.is_none() && has(inner, b"trace_id");
         if is_stale || has(Fields(out), name) {
             continue;
         }
+
         // Large outer values must not displace the inner ones, such as a trace ID.
         let reserved = if replacement.is_none() { inner.0.len().min(RESERVED_BYTES) } else { 0 };
         let room = ROOM_BYTES.saturating_sub(out.len() + reserved);
-        let field = replacement.map_or(field, |it| it.1);
+        let field = replacement.map_or(field, |(_, field)| field);
         let truncated_bytes = FIELD_HEAD_BYTES + name.len() + TRUNCATED.len();
-        if count == FIELDS_MAX || name == OMITTED_NAME || field.len().min(truncated_bytes) > room {
+        let has_room = field.len().min(truncated_bytes) <= room;
+        if count == FIELDS_MAX || name == OMITTED_NAME || !has_room {
             has_omitted = true;
             continue;
         }
+
         count += 1;
-        if field.len() <= room { out.extend_from_slice(field) } else { push_truncated(out, name) }
+        if field.len() <= room {
+            out.extend_from_slice(field);
+        } else {
+            push_truncated(out, name);
+        }
     }
+
     if has_omitted {
         push_truncated(out, OMITTED_NAME);
     }

@@ -1,8 +1,7 @@
 //! Level directives such as `info,db=debug,net/pool.cc=trace`: parsing and matching.
 //!
-//! There are up to 64 rules. As in `RUST_LOG`, a name alone means `trace`. If several match, the
-//! first of these kinds wins, and within a kind the longest rule: a file, a wildcard in the file
-//! name, a directory, a logger or target, a Rust module.
+//! There are up to [`RULES_MAX`] rules. As in `RUST_LOG`, a name alone means `trace`. If several
+//! match, the most specific wins, as [`Directives::threshold`] defines.
 
 use std::fmt;
 use std::str::FromStr;
@@ -89,10 +88,10 @@ impl Threshold {
     }
 
     fn parse(text: &str) -> Option<Self> {
-        match text.eq_ignore_ascii_case("off") {
-            true => Some(Self::OFF),
-            false => text.parse::<Severity>().ok().map(Self::from),
+        if text.eq_ignore_ascii_case("off") {
+            return Some(Self::OFF);
         }
+        text.parse::<Severity>().ok().map(Self::from)
     }
 
     /// Whether a record of this severity is logged.
@@ -215,9 +214,12 @@ impl Directives {
     pub fn overridden_by(&self, overrides: &Self) -> Self {
         let mut merged = self.clone();
         merged.default = overrides.default.or(self.default);
+
         let has_default = overrides.default.is_some();
         merged.rules.retain(|(name, level)| !overrides.displaces(has_default, name, *level));
-        overrides.rules().for_each(|(selector, threshold)| merged.set_rule(selector, threshold));
+        for (selector, threshold) in overrides.rules() {
+            merged.set_rule(selector, threshold);
+        }
         merged
     }
 
@@ -231,6 +233,7 @@ impl Directives {
             self.default = Some(threshold);
             return Ok(());
         }
+
         let (selector, level) = match directive.split_once('=') {
             Some((selector, level)) => (selector.trim(), level.trim()),
             None if directive.contains([' ', '*']) || resembles_level(directive) => {
@@ -241,6 +244,7 @@ impl Directives {
             // As in `RUST_LOG`, a name alone enables everything.
             None => (directive, "trace"),
         };
+
         check_selector(selector)?;
         let threshold = Threshold::parse(level)
             .ok_or("the level must be trace, debug, info, warn, error, fatal or off")?;
@@ -263,6 +267,7 @@ impl FromStr for Directives {
         if text.len() > DIRECTIVES_BYTES_MAX {
             return Err(DirectivesError(format!("longer than {DIRECTIVES_BYTES_MAX} bytes")));
         }
+
         for directive in text.split(',').map(str::trim).filter(|it| !it.is_empty()) {
             directives.add(directive).map_err(|reason| {
                 let excerpt = &directive[..backport::floor_char_boundary(directive, 80)];
@@ -272,6 +277,7 @@ impl FromStr for Directives {
                 return Err(DirectivesError(format!("more than {RULES_MAX} rules")));
             }
         }
+
         if directives.is_empty() {
             return Err(DirectivesError("no level is given".to_owned()));
         }
@@ -317,6 +323,7 @@ pub(super) fn check_selector(selector: &str) -> Result<(), &'static str> {
     if !selector.chars().all(is_legal) {
         return Err("a name consists of letters, digits, spaces and . _ - : / $ + @ #");
     }
+
     match selector.split_once('*') {
         Some((_, after)) if after.contains(['*', '/']) => {
             Err("`*` can appear once, in the file name, as in db/*.cc")
@@ -349,14 +356,17 @@ fn resembles_level(word: &str) -> bool {
 pub(super) fn classify(selector: &[u8], origin: Origin<'_>) -> Option<Match> {
     let Origin { logger, module, file } = origin;
     if let Some(star) = selector.iter().position(|byte| *byte == b'*') {
-        let (before, after) = (&selector[..star], &selector[star + 1..]);
+        let before = &selector[..star];
+        let after = &selector[star + 1..];
         let is_name = |rest: &[u8]| rest.ends_with(after) && !rest.contains(&b'/');
         let is_match = !file.is_empty() && remainders(file, before).any(is_name);
         return is_match.then_some(Match::Wildcard);
     }
+
     if selector.ends_with(b"/") {
         return remainders(file, selector).next().map(|_| Match::Directory);
     }
+
     if remainders(file, selector).any(<[u8]>::is_empty) {
         Some(Match::File)
     } else if is_within(logger, selector) {
@@ -388,9 +398,11 @@ pub fn fuzz(input: &[u8]) {
         Ok(directives) => directives,
         Err(error) => return assert!(!error.0.contains(char::is_control)),
     };
+
     assert!(directives.rules.len() <= RULES_MAX);
     assert_eq!(directives.to_string().parse().as_ref(), Ok(&directives));
     assert_eq!(directives.overridden_by(&directives), directives);
+
     let threshold = directives.threshold(Origin { logger: next(), module: next(), file: next() });
     assert!(threshold.is_none_or(|threshold| {
         (directives.lowest()..=directives.highest()).contains(&Some(threshold))

@@ -24,14 +24,17 @@ pub fn format_string(input: &[u8]) {
         let kind = argument.to_raw().map(|(kind, _)| kind);
         kind.and_then(|kind| kind.argument(0, || Some(&[]))).unwrap_or(argument)
     });
+
     let cpp = braces::is_bounded(format).then_some(Dialect::StdFormat);
     for dialect in [Dialect::Rust, Dialect::Printf, Dialect::Holes].into_iter().chain(cpp) {
         let location = Location::NONE;
         let call = Descriptor { dialect, format, arguments: 5, names: &[], location, flags: 0 };
-        let (mut direct, mut deferred) = (Text::default(), Text::default());
+        let mut direct = Text::default();
+        let mut deferred = Text::default();
         let expected = call.write_message(&arguments, POINT, &mut direct).ok();
         let message = Message::parse(&samples, |out| call.parse_format(out));
         let written = message.and_then(|message| message.write(&mut deferred, &arguments));
+
         assert_eq!(written.map(|()| deferred.as_bytes()), expected);
         assert!(deferred.as_bytes().len() < site::expanded_bytes_max(format.len()));
     }

@@ -29,7 +29,8 @@ impl<'a> GivenLine<'a> {
     /// Returns the line of a record, if an adapter has passed one.
     #[inline]
     pub(crate) fn of(fields: Fields<'a>, message: &'a [u8]) -> Option<Self> {
-        let (mut line, mut end) = (None, None);
+        let mut line = None;
+        let mut end = None;
         for (name, value) in fields {
             let Value::String(value) = value else { continue };
             if name == LINE_NAME.as_bytes() {
@@ -38,9 +39,11 @@ impl<'a> GivenLine<'a> {
                 end = Some(value);
             }
         }
-        let own = match end {
-            Some(_) => line,
-            None => Some(line?).filter(|line| !line.is_empty()),
+
+        let own = match (line, end) {
+            (None, None) => return None,
+            (Some([]), None) => None,
+            _ => line,
         };
         let text = own.unwrap_or(message);
         let end = end.unwrap_or(if text.ends_with(b"\n") { b"" } else { b"\n" });

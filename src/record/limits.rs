@@ -24,6 +24,7 @@ impl Rate {
         if matches!(text, "off" | "0") {
             return Some(Self::OFF);
         }
+
         let (count, unit) = text.split_once('/')?;
         let (_, seconds) = UNITS.into_iter().find(|(name, _)| *name == unit)?;
         let count = count.parse().ok()?;
@@ -64,7 +65,11 @@ impl Rule {
     fn rank(&self, label: &Label<'_>) -> Option<impl Ord + use<>> {
         let (name, line) = split_line(&self.selector);
         let kind = directives::classify(name.as_bytes(), label.origin)?;
-        line.is_none_or(|line| line == label.line).then_some((line.is_some(), kind, name.len()))
+        if line.is_some_and(|line| line != label.line) {
+            return None;
+        }
+
+        Some((line.is_some(), kind, name.len()))
     }
 }
 
@@ -80,6 +85,7 @@ impl Limits {
             directives::check_selector(split_line(&selector).0).ok()?;
             limits.set(Rule { selector, rate: Rate::parse(rate.trim())?, is_temporary: false });
         }
+
         let is_bounded = text.len() <= TEXT_BYTES_MAX && limits.rules.len() <= RULES_MAX;
         (is_bounded && limits != Self::default()).then_some(limits)
     }
@@ -116,7 +122,8 @@ impl Limits {
     pub(crate) fn rate(&self, label: &Label<'_>) -> Rate {
         let matching = self.rules.iter().filter_map(|rule| Some((rule.rank(label)?, rule.rate)));
         let by_rule = matching.max_by(|one, other| one.0.cmp(&other.0)).map(|(_, rate)| rate);
-        by_rule.or(self.default.filter(|_| self.covers_all || label.is_site())).unwrap_or(Rate::OFF)
+        let default = self.default.filter(|_| self.covers_all || label.is_site());
+        by_rule.or(default).unwrap_or(Rate::OFF)
     }
 
     /// Iterates over the selectors of the rules.
@@ -145,7 +152,8 @@ impl fmt::Display for Limits {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let default = self.default.or(self.rules.is_empty().then_some(Rate::OFF));
         let rules = self.rules.iter().map(|rule| format!("{}={}", rule.selector, rule.rate));
-        f.write_str(&Vec::from_iter(default.iter().map(Rate::to_string).chain(rules)).join(","))
+        let parts = Vec::from_iter(default.iter().map(Rate::to_string).chain(rules));
+        f.write_str(&parts.join(","))
     }
 }
 

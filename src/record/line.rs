@@ -47,6 +47,7 @@ pub(crate) fn append_indented(out: &mut String, text: &[u8]) {
     if is_printable_ascii(text) {
         return append_plain(out, text);
     }
+
     for (index, line) in text.split(|byte| *byte == b'\n').enumerate() {
         if index > 0 {
             out.push_str("\n\t");
@@ -68,6 +69,7 @@ pub(crate) fn append_finished(out: &mut Vec<u8>, text: &[u8]) {
     if is_printable_ascii(text) {
         return out.extend_from_slice(text);
     }
+
     let mut escaped = String::with_capacity(text.len());
     for (index, line) in text.split(|byte| *byte == b'\n').enumerate() {
         let unindented = line.strip_prefix(b"\t");
@@ -140,7 +142,9 @@ pub(crate) fn append_attributes<'a>(
         out.push(' ');
         append_word(out, name);
         out.push('=');
-        value.into_iter().for_each(|value| append_word(out, value));
+        if let Some(value) = value {
+            append_word(out, value);
+        }
     }
 }
 
@@ -159,6 +163,7 @@ pub(crate) fn append_word(out: &mut String, word: &[u8]) {
         _ => c.is_whitespace() || controls_terminal(c),
     };
     let needs_no_escape = |byte| matches!(byte, b' '..=b'~') & (byte != b'"') & (byte != b'\\');
+
     match str::from_utf8(word) {
         Ok(plain) if is_bare_ascii(word) => out.push_str(plain),
         Ok(plain) if all_bytes(word, needs_no_escape) => out.extend(["\"", plain, "\""]),
@@ -182,6 +187,7 @@ fn escape(out: &mut String, text: &[u8], is_escaped: impl Fn(char) -> bool) {
             rest = at + character.len_utf8();
         }
         out.push_str(&valid[rest..]);
+
         for byte in chunk.invalid() {
             let _infallible = write!(out, "\\x{byte:02x}");
         }

@@ -115,7 +115,9 @@ impl<'a> Writer<'a> {
     /// its type.
     pub(super) fn argument(&mut self, at: usize, conversion: Conversion) -> fmt::Result {
         let offset = self.written_bytes();
-        conversion.write(self.text, *self.arguments.get(at).ok_or(fmt::Error)?, self.point)?;
+        let argument = *self.arguments.get(at).ok_or(fmt::Error)?;
+        conversion.write(self.text, argument, self.point)?;
+
         if let Some(placeholders) = &mut self.placeholders {
             self.text.truncate(offset);
             placeholders.push(Placeholder { offset, at, conversion });
@@ -126,7 +128,9 @@ impl<'a> Writer<'a> {
     /// Discards everything that was written.
     pub(super) fn restart(&mut self) {
         self.text.clear();
-        self.placeholders.iter_mut().for_each(|placeholders| placeholders.clear());
+        if let Some(placeholders) = &mut self.placeholders {
+            placeholders.clear();
+        }
     }
 }
 
@@ -146,10 +150,12 @@ impl Message {
         samples: &[Argument<'_>],
         parse: impl FnOnce(&mut Writer<'_>) -> fmt::Result,
     ) -> Option<Self> {
-        let (mut text, mut found) = (Text::default(), Vec::new());
+        let mut text = Text::default();
+        let mut found = Vec::new();
         let placeholders = Some(&mut found);
-        parse(&mut Writer { text: &mut text, arguments: samples, point: POINT, placeholders })
-            .ok()?;
+        let mut writer = Writer { text: &mut text, arguments: samples, point: POINT, placeholders };
+        parse(&mut writer).ok()?;
+
         text.is_whole().then(|| Self { constants: text.as_bytes().to_vec(), placeholders: found })
     }
 
@@ -159,7 +165,9 @@ impl Message {
         let mut start = 0;
         self.placeholders.iter().map(Some).chain([None]).map(move |placeholder| {
             let end = placeholder.map_or(self.constants.len(), |it| it.offset);
-            (&self.constants[std::mem::replace(&mut start, end)..end], placeholder)
+            let constant = &self.constants[start..end];
+            start = end;
+            (constant, placeholder)
         })
     }
 

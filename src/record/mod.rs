@@ -355,6 +355,7 @@ impl<B: Body> Record<'_, B> {
             put(key);
         }
         self.body.context().encode(&mut put);
+
         for (name, value) in self.attributes {
             let mut head = [0; value::FIELD_HEAD_BYTES];
             head[..2].copy_from_slice(&(name.len() as u16).to_le_bytes());
@@ -363,6 +364,7 @@ impl<B: Body> Record<'_, B> {
             put(name.as_bytes());
             put(value);
         }
+
         self.body.encode(put);
     }
 
@@ -389,6 +391,7 @@ impl<B: Body> Record<'_, B> {
             flags |= FLAG_ATTRIBUTES;
             attribute_bytes += self.attribute_bytes();
         }
+
         let mut head = [0; HEAD_BYTES];
         head[0] = self.severity as u8;
         head[1] = flags;
@@ -411,7 +414,11 @@ impl<B: Body> Record<'_, B> {
 #[inline]
 pub(crate) fn stream_and_key(encoded: &[u8]) -> Option<(StreamId, &[u8])> {
     let (head, rest) = encoded.split_first_chunk::<HEAD_BYTES>()?;
-    let (length, rest) = rest.split_first_chunk().filter(|_| head[1] & FLAG_KEY != 0)?;
+    if head[1] & FLAG_KEY == 0 {
+        return None;
+    }
+
+    let (length, rest) = rest.split_first_chunk()?;
     let key = rest.get(..u32::from_le_bytes(*length) as usize)?;
     Some((StreamId(u16::from_le_bytes([head[2], head[3]])), key))
 }
@@ -424,8 +431,7 @@ pub(crate) fn severity_of(encoded: &[u8]) -> Option<Severity> {
 
 /// Returns the time of an encoded record, or `None` if the record is malformed.
 pub(crate) fn time_of(encoded: &[u8]) -> Option<Time> {
-    let (view, _, _) = RecordView::split(encoded).ok()?;
-    Some(view.time())
+    Some(RecordView::split(encoded).ok()?.view.time())
 }
 
 /// Replaces the timestamp of an encoded record, which is in ticks of the logging process's clock,
@@ -484,6 +490,15 @@ pub enum ParseError {
     Statement,
 }
 
+/// A parsed record that is not yet formatted, nor merged with its context.
+struct Unformatted<'a> {
+    view: RecordView<'a>,
+    /// Whether the view's body is a statement.
+    is_statement: bool,
+    /// The attributes that the record inherits from its logger and thread, which the view lacks.
+    context: Fields<'a>,
+}
+
 impl<'a> RecordView<'a> {
     /// Creates a record with the message `body` and no key or attributes, in stream 0. It can stand
     /// in for an unreadable record, for example.
@@ -504,18 +519,19 @@ impl<'a> RecordView<'a> {
     /// with context fields; use a [`Reader`] to read those.
     #[inline]
     pub fn parse(bytes: &'a [u8]) -> Result<Self, ParseError> {
-        match Self::split(bytes)? {
-            (_, true, _) => Err(ParseError::Statement),
-            (view, false, context) if context.is_empty() => Ok(view),
-            (_, false, _) => Err(ParseError::Flags(bytes[1])),
+        let Unformatted { view, is_statement, context } = Self::split(bytes)?;
+        if is_statement {
+            return Err(ParseError::Statement);
         }
+        if !context.is_empty() {
+            return Err(ParseError::Flags(bytes[1]));
+        }
+        Ok(view)
     }
 
-    /// Splits an encoded record into `(view, is_statement, context)`. If `is_statement` is set, the
-    /// view's body is a statement that still has to be formatted. `context` has the attributes that
-    /// the record inherits from its logger and thread, which the view does not include.
+    /// Splits an encoded record into its parts, and validates them.
     #[inline(always)]
-    fn split(bytes: &'a [u8]) -> Result<(Self, bool, Fields<'a>), ParseError> {
+    fn split(bytes: &'a [u8]) -> Result<Unformatted<'a>, ParseError> {
         let (head, mut rest) =
             bytes.split_first_chunk::<HEAD_BYTES>().ok_or(ParseError::Truncated("head"))?;
         let severity = Severity::from_number(head[0]).ok_or(ParseError::Severity(head[0]))?;
@@ -523,14 +539,17 @@ impl<'a> RecordView<'a> {
         if flags & !FLAGS != 0 {
             return Err(ParseError::Flags(flags));
         }
+
         let stream = StreamId(u16::from_le_bytes([head[2], head[3]]));
         let attribute_bytes = u32::from_le_bytes([head[4], head[5], head[6], head[7]]) as usize;
         let (_, time) = head.split_at(8);
         let ticks = u64::from_le_bytes(time.try_into().map_err(|_| ParseError::Truncated("time"))?);
         let is_wall_time = flags & FLAG_WALL_TIME != 0;
+
         if flags & FLAG_TAG != 0 {
             rest = rest.split_last_chunk::<{ tag::BYTES }>().ok_or(ParseError::Truncated("tag"))?.0;
         }
+
         let mut key = None;
         if flags & FLAG_KEY != 0 {
             let (length, tail) =
@@ -538,12 +557,15 @@ impl<'a> RecordView<'a> {
             let length = u32::from_le_bytes(*length) as usize;
             let (found, tail) =
                 tail.split_at_checked(length).ok_or(ParseError::Truncated("key"))?;
-            (key, rest) = (Some(found), tail);
+            key = Some(found);
+            rest = tail;
         }
+
         let mut context = Fields::default();
         if flags & FLAG_CONTEXT != 0 {
             (context, rest) = context::split(rest).ok_or(ParseError::Truncated("context"))?;
         }
+
         let (attributes, body) =
             rest.split_at_checked(attribute_bytes).ok_or(ParseError::Truncated("attributes"))?;
         let mut view =
@@ -551,11 +573,13 @@ impl<'a> RecordView<'a> {
         if view.has_attributes() && Fields::parse(attributes).is_none() {
             return Err(ParseError::Truncated("attribute value"));
         }
+
         if flags & FLAG_EVENT_TIME != 0 {
             let (time, body) = body.split_first_chunk().ok_or(ParseError::Truncated("time"))?;
             view = Self { ticks: u64::from_le_bytes(*time), is_wall_time: true, body, ..view };
         }
-        Ok((view, flags & FLAG_STATEMENT != 0, context))
+
+        Ok(Unformatted { view, is_statement: flags & FLAG_STATEMENT != 0, context })
     }
 
     /// When the record was written.
@@ -639,7 +663,7 @@ impl Reader {
         bytes: &'a [u8],
         shared: &'a [u8],
     ) -> Result<RecordView<'a>, ParseError> {
-        let (view, is_statement, mut context) = RecordView::split(bytes)?;
+        let Unformatted { view, is_statement, mut context } = RecordView::split(bytes)?;
         if !shared.is_empty() {
             let mut inherited = context::parse(shared).ok_or(ParseError::Truncated("context"))?;
             if !context.is_empty() {
@@ -648,9 +672,11 @@ impl Reader {
             }
             context = inherited;
         }
+
         if !is_statement && context.is_empty() && self.redactor.is_none() {
             return Ok(view);
         }
+
         let mut view = view;
         self.text.clear();
         if is_statement && site::Table::describes(view.body) {
@@ -659,6 +685,7 @@ impl Reader {
             let format = statement::read(view.body, &mut self.text).ok_or(ParseError::Statement)?;
             view = RecordView { body: self.text.as_bytes(), format: Some(format), ..view };
         }
+
         if !context.is_empty() {
             view.attributes = context::merge(view.fields(), context, &mut self.with_context).0;
         }

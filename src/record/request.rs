@@ -50,6 +50,7 @@ impl Ids {
             THREAD_NAME => self.thread_name = hash_value(value),
             _ => {}
         }
+
         if !name.last_chunk::<2>().is_some_and(|end| end.eq_ignore_ascii_case(b"id")) {
             return;
         }
@@ -57,6 +58,7 @@ impl Ids {
             if PLACEHOLDERS.iter().any(|it| text.eq_ignore_ascii_case(it.as_bytes())) {
                 return;
             }
+
             let is_zero = text.iter().all(|digit| *digit == b'0');
             if self.trace == 0 && !is_zero && is_among(name, &TRACE_NAMES) {
                 self.trace = label::hash(0, text);
@@ -80,8 +82,9 @@ impl Ids {
     }
 
     fn overlaps(self, other: Self) -> bool {
-        self.trace != 0 && self.trace == other.trace
-            || self.request != 0 && self.request == other.request
+        let is_same_trace = self.trace != 0 && self.trace == other.trace;
+        let is_same_request = self.request != 0 && self.request == other.request;
+        is_same_trace || is_same_request
     }
 }
 
@@ -122,7 +125,9 @@ impl Request {
         for (place, (name, value)) in request.scope.iter_mut().zip(scope) {
             *place = hash_field(name, value);
         }
-        (request.has_id() || request.span != 0 || !scope.is_empty()).then_some(request)
+
+        let is_identified = request.has_id() || request.span != 0 || !scope.is_empty();
+        is_identified.then_some(request)
     }
 
     /// Returns the calls of the thread that an error names, if that is not the calling thread.
@@ -146,7 +151,8 @@ impl Request {
 
     /// Returns whether the calls that have led to the error may be anonymous ones of its thread.
     pub(crate) fn may_lack_records(&self) -> bool {
-        self.has_id() || self.span == 0 && self.scope[0] == 0 && self.thread == 0
+        let is_unidentified = self.span == 0 && self.scope[0] == 0 && self.thread == 0;
+        self.has_id() || is_unidentified
     }
 
     pub(crate) fn has_id(&self) -> bool {
@@ -164,7 +170,9 @@ impl Request {
             // The outermost span may be that of a connection, with many requests.
             return self.ids.overlaps(record.ids);
         }
-        self.span != 0 && self.span == record.span || !self.has_id() && self.has_scope_of(record)
+
+        let is_same_span = self.span != 0 && self.span == record.span;
+        is_same_span || (!self.has_id() && self.has_scope_of(record))
     }
 
     fn has_scope_of(&self, record: &Candidate<'_>) -> bool {

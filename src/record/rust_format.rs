@@ -21,6 +21,7 @@ pub(super) fn write_holes(out: &mut Writer<'_>, mut format: &[u8]) -> fmt::Resul
         out.argument(position, Conversion::Display)?;
         format = &format[at + 2..];
     }
+
     out.constant(format);
     Ok(())
 }
@@ -38,6 +39,7 @@ pub(super) fn write(out: &mut Writer<'_>, mut format: &str) -> fmt::Result {
             format = &rest[2..];
             continue;
         }
+
         let place = rest.strip_prefix('{').and_then(|rest| rest.split_once('}'));
         let (place, behind) = place.ok_or(fmt::Error)?;
         let conversion = match place.split_once(':') {
@@ -48,15 +50,20 @@ pub(super) fn write(out: &mut Writer<'_>, mut format: &str) -> fmt::Result {
             },
         };
         out.argument(position, conversion)?;
-        (format, position) = (behind, position + 1);
+        format = behind;
+        position += 1;
     }
+
     out.constant(format.as_bytes());
     Ok(())
 }
 
 /// Parses the digits of a width or precision.
 fn read_count(digits: &str) -> Result<usize, fmt::Error> {
-    if digits.len() > DIGITS_MAX { Err(fmt::Error) } else { digits.parse().or(Err(fmt::Error)) }
+    if digits.len() > DIGITS_MAX {
+        return Err(fmt::Error);
+    }
+    digits.parse().or(Err(fmt::Error))
 }
 
 /// A placeholder's options of the form `[<|>][0][width][.precision|x|X]`.
@@ -74,13 +81,16 @@ impl Padded {
     fn parse(spec: &str) -> Result<Self, fmt::Error> {
         let is_left = spec.starts_with(['<', '>']).then(|| spec.starts_with('<'));
         let spec = &spec[usize::from(is_left.is_some())..];
+
         let pads_with_zeros = spec.starts_with('0');
         let spec = &spec[usize::from(pads_with_zeros)..];
+
         let (spec, radix) = match spec.split_at_checked(spec.len().saturating_sub(1)) {
             Some((rest, "x")) => (rest, Radix::LowerHex),
             Some((rest, "X")) => (rest, Radix::UpperHex),
             _ => (spec, Radix::Decimal),
         };
+
         let (width, precision) = match spec.split_once('.') {
             Some((width, precision)) => (width, Some(read_count(precision)?)),
             None => (spec, None),
@@ -121,6 +131,7 @@ impl Padded {
                 }
             };
         }
+
         match (self.is_left, self.pads_with_zeros) {
             (None, false) => write_with!("{:1$}", "{:1$.2$}"),
             (None, true) => write_with!("{:01$}", "{:01$.2$}"),

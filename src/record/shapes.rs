@@ -56,10 +56,12 @@ impl<Plan: Default> Shapes<Plan> {
             self.plans.clear();
             self.bytes = 0;
         }
+
         let hash = sign(tag, lists, &mut self.signature);
         let (signature, plan) = self.plans.entry(hash).or_default();
         if *signature != self.signature {
-            (*signature, *plan) = (self.signature.clone(), make());
+            *plan = make();
+            *signature = self.signature.clone();
             self.bytes += size_of_val(&**signature);
         }
         plan
@@ -89,6 +91,7 @@ impl Hasher for FoldingHasher {
 fn sign(tag: u64, lists: &[Fields<'_>], signature: &mut Vec<u128>) -> u64 {
     signature.clear();
     signature.push(tag.into());
+
     for fields in lists {
         let bytes = fields.as_bytes();
         let mut at = 0;
@@ -103,12 +106,15 @@ fn sign(tag: u64, lists: &[Fields<'_>], signature: &mut Vec<u128>) -> u64 {
             }
             at = field.end();
         }
+        // Marks the end of a list.
         signature.push(u128::MAX);
     }
+
     let mix = |hash: u64, half: u64| (hash.rotate_left(26) ^ half).wrapping_mul(HASH_FACTOR);
     signature.iter().fold(0, |hash, word| mix(mix(hash, *word as u64), (word >> 64) as u64))
 }
 
+// Not inlined: only long names need it, and the loop in `sign` stays small.
 #[inline(never)]
 fn push_words(signature: &mut Vec<u128>, bytes: &[u8]) {
     for chunk in bytes.chunks(size_of::<u128>()) {

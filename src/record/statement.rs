@@ -35,15 +35,19 @@ const KIND_BITS: usize = 2;
 pub(super) fn read<'a>(body: &'a [u8], text: &mut Text) -> Option<&'a [u8]> {
     let (head, rest) = body.split_first_chunk::<HEAD_BYTES>()?;
     let [low, high, dialect, count, a, b, c, d] = *head;
-    let (count, kinds) = (usize::from(count), u32::from_le_bytes([a, b, c, d]) as usize);
+    let count = usize::from(count);
+    let kinds = u32::from_le_bytes([a, b, c, d]) as usize;
     let (words, rest) = rest.split_at_checked(count * WORD_BYTES)?;
     let (format, mut texts) = rest.split_at_checked(u16::from_le_bytes([low, high]).into())?;
+
     let mut arguments = [Argument::Null; ARGUMENTS_MAX];
     let arguments = arguments.get_mut(..count)?;
     for (at, word) in words.as_chunks().0.iter().enumerate() {
-        let (kind, word) = (KINDS[(kinds >> (at * KIND_BITS)) % 4], u64::from_le_bytes(*word));
+        let kind = KINDS[(kinds >> (at * KIND_BITS)) % 4];
+        let word = u64::from_le_bytes(*word);
         arguments[at] = kind.argument(word, || texts.split_off(..usize::try_from(word).ok()?))?;
     }
+
     let dialect = *[Dialect::Rust, Dialect::Printf, Dialect::Holes].get(usize::from(dialect))?;
     let location = Location::NONE;
     let descriptor =

@@ -5,43 +5,32 @@
 //!
 //! ```text
 //! s string   n null   b boolean   i signed   u unsigned   d double   x bytes   j JSON
-//! a array, m map: binary, for contents that JSON cannot represent
+//! a array, m map: in the ring's encoding, for contents that JSON cannot represent
 //! ```
 //!
 //! These reserved headers are internal. docs/file-formats.md has those for other readers.
 //!
-//! * `logdrive.line`:
-//!   * Present on: Records for a file or stream, in its spool.
-//!   * Value: It precedes `severity`. Without a value, the record's value is a layout's line, which
-//!     gets a newline. With `verbatim`, it is a formatter's exact bytes. Outputs that encode
-//!     records and `cat` remove its line ending and convert UTF-16; Kafka and receivers get it as
-//!     it is.
-//! * `logdrive.types`:
-//!   * Present on: Records for HTTP outputs.
-//!   * Value: One letter per following attribute header: `s` string, `n` null, `b` boolean, `i`
-//!     signed, `u` unsigned, `d` double (all as text), `x` bytes, `j` JSON, `a` array and `m` map
-//!     in the ring's encoding.
-//! * `logdrive.resource`:
-//!   * Present on: The same, after the attributes.
-//!   * Value: The same letters for the resource attributes that follow.
-//! * `logdrive.typed`:
-//!   * Present on: Records of 4eb6ba4.
-//!   * Value: Comma-separated names of attributes with JSON values.
-//! * `logdrive.otlp`, `logdrive.otlp.resource`, `logdrive.otlp.scope`:
-//!   * Present on: OTLP input for an OTLP output; other outputs omit them.
-//!   * Value: Maps of the scalar fields that are set, named in `src/outputs/otlp/relay.rs`.
-//! * `logdrive.scope`, `logdrive.body`:
-//!   * Present on: The same.
-//!   * Value: A map of scope attributes; an array with zero or one body, if that is not the
-//!     message.
-//! * `logdrive.syslog`:
-//!   * Present on: Syslog input for a syslog output.
-//!   * Value: PRI, TIMESTAMP, HOSTNAME, APP-NAME, PROCID, MSGID and the SD-IDs, separated by
-//!     spaces.
-//! * `logdrive.style`:
-//!   * Present on: Dead letters of HTTP outputs.
-//!   * Value: `ecs` or `otel`, followed by ` aliases` and ` passthrough` if these options were on.
-//!     A replay builds its documents accordingly.
+//! | Header | Present on | Value |
+//! |---|---|---|
+//! | `logdrive.line` | Records for a file or stream | None, or `verbatim`; see below |
+//! | `logdrive.types` | Records for HTTP outputs | The letters of the attributes |
+//! | `logdrive.resource` | The same, after the attributes | The letters of the resource |
+//! | `logdrive.typed` | Records of 4eb6ba4 | Comma-separated names of attributes with JSON values |
+//! | `logdrive.otlp` | OTLP input for an OTLP output | A map of the scalar fields that are set |
+//! | `logdrive.otlp.resource`, `logdrive.otlp.scope` | The same | Such a map for that part |
+//! | `logdrive.scope` | The same | A map of scope attributes |
+//! | `logdrive.body` | The same, if the body is not the message | An array of zero or one body |
+//! | `logdrive.syslog` | Syslog input for a syslog output | Its header fields; see below |
+//! | `logdrive.style` | Dead letters of HTTP outputs | The format and options, for a replay |
+//!
+//! `logdrive.line` is only in the spool, and precedes `severity`. Without a value, the record's
+//! value is a layout's line, which gets a newline. With `verbatim`, it is a formatter's exact
+//! bytes. Outputs that encode records and `cat` remove its line ending and convert UTF-16; Kafka
+//! and receivers get it as it is.
+//!
+//! `src/outputs/otlp/relay.rs` names the OTLP fields, which other outputs omit. `logdrive.syslog`
+//! has PRI, TIMESTAMP, HOSTNAME, APP-NAME, PROCID, MSGID and the SD-IDs, separated by spaces.
+//! `logdrive.style` is `ecs` or `otel`, followed by ` aliases` and ` passthrough` if these were on.
 
 use crate::primitives::names::TYPED_NAME;
 use crate::record::json;
@@ -52,8 +41,11 @@ use crate::record::value::{Fields, FieldsBuf, Kind, Value};
 /// for its original type, such as `b` for a boolean.
 pub(crate) fn encode(out: &mut FieldsBuf, marker: &str, fields: Fields<'_>) {
     out.push_string_with(marker.as_bytes(), |letters| {
-        fields.for_each(|(_, value)| letters.push(&[letter(value)]));
+        for (_, value) in fields {
+            letters.push(&[letter(value)]);
+        }
     });
+
     for (name, value) in fields {
         match value {
             Value::Array(members) | Value::Map(members) if !json::is_lossless(value) => {
@@ -87,6 +79,7 @@ fn decode_typed(out: &mut FieldsBuf, letter: u8, name: &[u8], text: &[u8]) {
     fn parse<T: std::str::FromStr>(text: &[u8]) -> Option<T> {
         str::from_utf8(text).ok()?.parse().ok()
     }
+
     let value = match letter {
         b'n' => Some(Value::Null),
         b'b' => parse(text).map(Value::Bool),

@@ -40,11 +40,13 @@ impl SiteTag {
         let label = Label::of_call(origin, line, template);
         let key = label::hash(label.site_hash(), label.name()) & !SITE_BITS;
         let entry = &CACHE[(key >> 32) as usize % CACHE_ENTRIES];
+
         // Relaxed, both: an entry is self-contained, and `LABELS` publishes its own content.
         let cached = entry.load(Ordering::Relaxed);
         if cached & !SITE_BITS == key {
             return Self(cached as u16);
         }
+
         let tag = Self::of_label(&label);
         // Relaxed: as above.
         entry.store(key | u64::from(tag.0), Ordering::Relaxed);
@@ -61,16 +63,19 @@ impl SiteTag {
     }
 
     /// Like [`SiteTag::new`], without the cache.
+    // Not inlined, so that its buffer is not on the stack of a call that hits the cache.
     #[cold]
     #[inline(never)]
     pub(crate) fn of_label(label: &Label<'_>) -> Self {
         let [logger, file, template] = label.texts();
         let lengths = [logger.len() as u8, file.len() as u8];
+
         let mut buffer = [0; 6 + 3 * TEXT_BYTES_MAX];
         let mut rest = &mut buffer[..];
         for piece in [&label.line.to_le_bytes()[..], &lengths, logger, file, template] {
             let _fits = rest.write_all(piece);
         }
+
         let unused = rest.len();
         Self(LABELS.intern(&buffer[..buffer.len() - unused]).map_or(0, |index| index + 1))
     }
@@ -80,6 +85,7 @@ impl SiteTag {
         let (&[logger_bytes, file_bytes], rest) = rest.split_first_chunk()?;
         let (logger, rest) = rest.split_at_checked(logger_bytes.into())?;
         let (file, template) = rest.split_at_checked(file_bytes.into())?;
+
         let origin = Origin { logger, module: b"", file };
         Some(Label::of_call(origin, u32::from_le_bytes(*line), template).constant())
     }

@@ -92,6 +92,7 @@ impl Text {
         }
     }
 
+    // Not inlined, so that each inlined `push_all` has only its fast path.
     #[inline(never)]
     fn push_each<const N: usize>(&mut self, first: [u8; N], second: &[u8], third: &[u8]) {
         self.push(&first);
@@ -106,6 +107,7 @@ impl Text {
             self.is_cut = true;
             return;
         }
+
         if self.long.is_empty() {
             self.long.extend_from_slice(&self.short[..self.used]);
         }
@@ -117,12 +119,14 @@ impl Text {
         let Some((whole, fraction)) = round_fixed(number.abs(), precision) else {
             return write!(self, "{number:.precision$}");
         };
+
         if number < 0.0 {
             self.push(b"-");
         }
         self.push(itoa::Buffer::new().format(whole).as_bytes());
         if precision > 0 {
             self.push(b".");
+            // Adding the unit preserves the fraction's leading zeros.
             let unit = 10_u64.pow(precision as u32);
             self.push(&itoa::Buffer::new().format(unit + fraction).as_bytes()[1..]);
         }
@@ -141,11 +145,13 @@ impl Text {
         if !is_short || thousandths / 1000.0 != number {
             return write!(self, "{number}");
         }
+
         if number < 0.0 {
             self.push(b"-");
         }
         let thousandths = thousandths.abs() as u64;
         self.push(itoa::Buffer::new().format(thousandths / 1000).as_bytes());
+
         let decimals = thousandths % 1000;
         if decimals > 0 {
             let digit = |value: u64| b'0' + (value % 10) as u8;
@@ -170,11 +176,18 @@ pub(super) fn round_fixed(number: f64, precision: usize) -> Option<(u64, u64)> {
     const FRACTION_BITS: u32 = f64::MANTISSA_DIGITS - 1;
     const UNITS: [u32; FIXED_PRECISION_MAX + 1] =
         [1, 10, 100, 1_000, 10_000, 100_000, 1_000_000, 10_000_000, 100_000_000, 1_000_000_000];
+
     // Within these bounds, the arithmetic below cannot overflow.
-    let unit = u64::from(*UNITS.get(precision).filter(|_| (1e-9..1e10).contains(&number))?);
+    let unit = u64::from(*UNITS.get(precision)?);
+    if !(1e-9..1e10).contains(&number) {
+        return None;
+    }
+
     let bits = number.to_bits();
     let mantissa = bits & ((1 << FRACTION_BITS) - 1) | 1 << FRACTION_BITS;
     let shift = 1023 + FRACTION_BITS - (bits >> FRACTION_BITS) as u32;
+
+    // The exact product is `scaled / 2^shift`. Adding its last kept bit sends a tie to even.
     let scaled = u128::from(mantissa) * u128::from(unit);
     let rounded = ((scaled + (1 << (shift - 1)) - 1 + (scaled >> shift & 1)) >> shift) as u64;
     Some((rounded / unit, rounded % unit))
@@ -190,6 +203,7 @@ fn copy_piece(to: &mut [u8], from: &[u8]) {
         *to.last_chunk_mut::<N>()? = *from.last_chunk()?;
         Some(())
     }
+
     match from.len() {
         4..8 => ends::<4>(to, from),
         8..16 => ends::<8>(to, from),

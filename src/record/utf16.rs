@@ -15,7 +15,12 @@ impl Utf16 {
     /// Returns the byte order of `line`, or `None` if it does not look like UTF-16.
     #[inline]
     pub(crate) fn of(line: &[u8]) -> Option<Self> {
-        let (&first, &last) = (line.first_chunk()?, line.last_chunk()?);
+        let first = *line.first_chunk()?;
+        let last = *line.last_chunk()?;
+        if !line.len().is_multiple_of(2) {
+            return None;
+        }
+
         let is_ascii = |unit: u16| (1..0x80).contains(&unit);
         // A NUL at only one end may be part of a message in UTF-8.
         let fits = |order: &Self| match [first, last].map(|bytes| order.unit(bytes)) {
@@ -23,7 +28,7 @@ impl Utf16 {
             [first, last] if is_ascii(first) && is_ascii(last) => true,
             [first, last] => (is_ascii(first) || is_ascii(last)) && str::from_utf8(line).is_err(),
         };
-        [Self::Little, Self::Big].into_iter().find(fits).filter(|_| line.len().is_multiple_of(2))
+        [Self::Little, Self::Big].into_iter().find(fits)
     }
 
     /// Converts `bytes` to UTF-8. A byte order mark is kept as a character.

@@ -95,6 +95,7 @@ impl SiteCounts {
         let totals = self.0.lock();
         let mut sites = Vec::from_iter(totals.labelled.values().cloned());
         let mut unidentified = totals.unidentified;
+
         for (index, volume) in used(&totals.registered) {
             match Label::of_index(index) {
                 label if label.is_site() => sites.push(SiteCount::new(&label, volume)),
@@ -104,6 +105,7 @@ impl SiteCounts {
         for (index, volume) in used(&totals.tagged) {
             sites.push(SiteCount::new(&SiteTag(index).label().unwrap_or_default(), volume));
         }
+
         if unidentified.records > 0 {
             sites.push(SiteCount::new(&Label::default(), unidentified));
         }
@@ -223,6 +225,7 @@ impl SiteCounter {
         }
     }
 
+    // Not inlined, so that a record that is not sampled pays only for the counters.
     #[inline(never)]
     fn sample(&mut self, time: u64, bytes: u64, label: &Label<'_>) {
         let records = u64::from(std::mem::take(&mut self.unsampled));
@@ -232,10 +235,13 @@ impl SiteCounter {
             let random = site::label::mix(time, self.seen.into()) as u32;
             self.next_sample = self.seen + 1 + random % (2 * SAMPLE_DISTANCE - 1);
         }
+
         if !label.is_site() && label.name().is_empty() {
             return self.unidentified.add(volume);
         }
-        let (key, labelled) = (label.site_hash(), &mut self.shared.0.lock().labelled);
+
+        let key = label.site_hash();
+        let labelled = &mut self.shared.0.lock().labelled;
         if let Some(count) = labelled.get_mut(&key) {
             count.records += volume.records;
             count.bytes += volume.bytes;
@@ -256,7 +262,9 @@ impl SiteCounter {
         self.registered.move_to(&mut totals.registered);
         self.tagged.move_to(&mut totals.tagged);
         totals.unidentified.add(std::mem::take(&mut self.unidentified));
-        (self.seen, self.next_sample) = (0, 0);
+
+        self.seen = 0;
+        self.next_sample = 0;
     }
 }
 

@@ -64,6 +64,7 @@ impl Width {
         if self.is_any() {
             return out.extend_from_slice(text);
         }
+
         let mut fitted = Text::default();
         let _is_text = self.write(&mut fitted, Argument::Text(text));
         out.extend_from_slice(fitted.as_bytes());
@@ -78,6 +79,7 @@ impl Width {
             Argument::Unsigned(number) => digits.format(number).as_bytes(),
             _ => return Err(fmt::Error),
         });
+
         let (before, after) = self.padding(shown.units);
         pad(out, self.fill(), before);
         out.push(shown.text);

@@ -12,12 +12,12 @@ pub(in crate::record) fn write_plain(
     argument: Argument<'_>,
     style: Style,
 ) -> fmt::Result {
-    match argument {
+    let written = match argument {
         Argument::Float(number) => float::write(text, number, &Spec::default(), style),
         Argument::Float32(number) => float::write(text, number, &Spec::default(), style),
         other => other.write_text(text).ok(),
-    }
-    .ok_or(fmt::Error)
+    };
+    written.ok_or(fmt::Error)
 }
 
 pub(in crate::record) fn write_field(
@@ -46,14 +46,17 @@ pub(in crate::record) fn write_field(
 }
 
 fn write_integer(text: &mut Text, number: i128, spec: &Spec) -> Option<()> {
-    let (start, magnitude) = (text.as_bytes().len(), number.unsigned_abs() as u64);
+    let start = text.as_bytes().len();
+    let magnitude = number.unsigned_abs() as u64;
     let presentation = spec.presentation.unwrap_or(b'd');
+
     spec.write_sign(text, number < 0 && presentation != b'c');
     match presentation {
         b'b' | b'B' | b'x' | b'X' if spec.is_alternate => text.push(&[b'0', presentation]),
         b'o' if spec.is_alternate && magnitude > 0 => text.push(b"0"),
         _ => {}
     }
+
     let digits_start = text.as_bytes().len();
     match presentation {
         b'c' => return write_string(text, &[number as u8], spec),
@@ -64,6 +67,7 @@ fn write_integer(text: &mut Text, number: i128, spec: &Spec) -> Option<()> {
         b'X' => write!(text, "{magnitude:X}").ok()?,
         _ => return None,
     }
+
     spec.pad_number(text, start, digits_start);
     Some(())
 }
@@ -72,17 +76,23 @@ fn write_string(text: &mut Text, string: &[u8], spec: &Spec) -> Option<()> {
     if spec.sign.is_some() || spec.is_alternate || spec.pads_with_zeros {
         return None;
     }
+
+    // The length in bytes and the width in columns of each character or invalid byte.
     let characters = string.utf8_chunks().flat_map(|chunk| {
         let valid = chunk.valid().chars().map(|it| (it.len_utf8(), 1 + usize::from(is_wide(it))));
         valid.chain(chunk.invalid().iter().map(|_| (1, 1)))
     });
-    let (start, mut bytes, mut columns) = (text.as_bytes().len(), 0, 0);
+    let mut bytes = 0;
+    let mut columns = 0;
     for (length, width) in characters {
         if spec.precision.is_some_and(|limit| columns + width > limit) {
             break;
         }
-        (bytes, columns) = (bytes + length, columns + width);
+        bytes += length;
+        columns += width;
     }
+
+    let start = text.as_bytes().len();
     text.push(&string[..bytes]);
     spec.pad(text, start, columns, b'<');
     Some(())

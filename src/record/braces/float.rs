@@ -18,12 +18,15 @@ pub(super) fn write(
     spec: &Spec,
     style: Style,
 ) -> Option<()> {
-    let (start, double): (_, f64) = (text.as_bytes().len(), number.into());
-    let (magnitude, precision) = (double.abs(), spec.precision.unwrap_or(DEFAULT_PRECISION));
+    let start = text.as_bytes().len();
+    let double: f64 = number.into();
+    let magnitude = double.abs();
+    let precision = spec.precision.unwrap_or(DEFAULT_PRECISION);
     let presentation = spec.presentation.map(|letter| letter.to_ascii_lowercase());
     if precision > WIDTH_MAX || !matches!(presentation, None | Some(b'a' | b'e'..=b'g')) {
         return None;
     }
+
     spec.write_sign(text, double.is_sign_negative());
     let digits_start = text.as_bytes().len();
     let point = if spec.is_alternate { "." } else { "" };
@@ -39,6 +42,7 @@ pub(super) fn write(
         Some(b'e') => Decimal::rounded(magnitude, precision)?.write_scientific(text, point),
         Some(b'f') if precision == 0 => write!(text, "{magnitude:.0}{point}"),
         Some(b'f') => text.push_fixed(magnitude, precision),
+        // `g`, or a precision without a presentation.
         _ => {
             let decimals = precision.saturating_sub(1);
             let decimal = Decimal::rounded(magnitude, decimals)?;
@@ -51,9 +55,12 @@ pub(super) fn write(
             }
         }
     };
-    if presentation != spec.presentation {
+
+    let is_upper_case = presentation != spec.presentation;
+    if is_upper_case {
         text.as_mut_bytes()[start..].make_ascii_uppercase();
     }
+
     if double.is_finite() {
         spec.pad_number(text, start, digits_start);
     } else {
@@ -76,14 +83,16 @@ fn write_shortest(
 ) -> fmt::Result {
     let plain = digits.strip_suffix(".0").unwrap_or(digits);
     // The common range, in which no style uses an exponent.
-    if (1e-3..1e12).contains(&magnitude) && (magnitude < 1e5 || plain == digits) && point.is_empty()
-    {
+    let is_common = (1e-3..1e12).contains(&magnitude) && (magnitude < 1e5 || plain == digits);
+    if is_common && point.is_empty() {
         return text.write_str(plain);
     }
+
     let decimal = Decimal::parse(digits).ok_or(fmt::Error)?.trimmed();
     let count = decimal.digits.len() as i32;
     // `std::to_chars` takes the shorter notation, and prints whole numbers exactly.
     let zeros_max = if count > 1 { 5 } else { 4 };
+
     match style {
         Style::Fmt if (-4..16).contains(&decimal.exponent) => decimal.write_fixed(text, point),
         Style::Standard if (count..count + zeros_max).contains(&decimal.exponent) => {
@@ -97,13 +106,17 @@ fn write_shortest(
 }
 
 fn write_hexadecimal(text: &mut Text, magnitude: f64, spec: &Spec, style: Style) -> fmt::Result {
-    let (biased, fraction) = (magnitude.to_bits() >> 52, magnitude.to_bits() & ((1 << 52) - 1));
+    let biased = magnitude.to_bits() >> 52;
+    let fraction = magnitude.to_bits() & ((1 << 52) - 1);
     let exponent = if magnitude == 0.0 { 0 } else { biased.max(1).cast_signed() - 1023 };
+
     let needed = FRACTION_DIGITS.saturating_sub(fraction.trailing_zeros() as usize / 4);
     let precision = spec.precision.unwrap_or(needed);
     let kept = precision.min(FRACTION_DIGITS);
+    // Zero and subnormal numbers have no implicit leading bit.
     let significand = (fraction | biased.min(1) << 52) as f64;
     let rounded = (significand / 16_f64.powi((FRACTION_DIGITS - kept) as i32)).round_ties_even();
+
     let digits = format!("{:01$x}", rounded as u64, kept + 1);
     let (first, rest) = digits.split_at(1);
     let prefix = if style == Style::Fmt { "0x" } else { "" };
@@ -125,9 +138,11 @@ impl Decimal {
     fn parse(number: &str) -> Option<Self> {
         let (mantissa, exponent) = number.split_once('e').unwrap_or((number, "0"));
         let (whole, fraction) = mantissa.split_once('.').unwrap_or((mantissa, ""));
+
         let mut digits = [whole, fraction].concat();
         let zeros = digits.find(|digit| digit != '0').unwrap_or(0);
         digits.drain(..zeros);
+
         let exponent = exponent.parse::<i32>().ok()? + whole.len() as i32 - 1 - zeros as i32;
         Some(Self { digits, exponent })
     }
@@ -139,7 +154,8 @@ impl Decimal {
 
     /// Writes the number without an exponent, and appends `point` if it has no fraction.
     fn write_fixed(&self, text: &mut Text, point: &str) -> fmt::Result {
-        let (digits, shift) = (&self.digits, self.exponent.unsigned_abs() as usize);
+        let digits = &self.digits;
+        let shift = self.exponent.unsigned_abs() as usize;
         if self.exponent < 0 {
             write!(text, "0.{digits:0>0$}", digits.len() + shift - 1)
         } else if digits.len() > shift + 1 {

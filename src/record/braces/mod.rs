@@ -40,11 +40,15 @@ pub(crate) fn is_bounded(mut format: &[u8]) -> bool {
             format = rest;
             continue;
         }
+
         let bit = spec::number(&mut format).map_or(0, |index| 1 << (index % 64));
         let field = format.split(|byte| *byte == b'}').next().unwrap_or_default();
+        let is_repeated = used & bit != 0;
         let is_large =
             field.windows(3).any(|it| matches!(it, [b'1'..=b'9', b'0'..=b'9', b'0'..=b'9']));
-        if used & bit != 0 || is_large || field.contains(&b'{') || field.contains(&b'?') {
+        let is_nested = field.contains(&b'{');
+        let is_escaped = field.contains(&b'?');
+        if is_repeated || is_large || is_nested || is_escaped {
             return false;
         }
         used |= bit;
@@ -75,6 +79,7 @@ fn write_valid(out: &mut Writer<'_>, mut format: &[u8], style: Style) -> Option<
             _ => return None,
         };
     }
+
     out.constant(format);
     Some(())
 }
@@ -95,6 +100,7 @@ fn write_invalid(out: &mut Writer<'_>, format: &[u8], plain: Conversion) -> fmt:
         out.constant(&format[copied..]);
         return Ok(());
     }
+
     out.constant(format);
     out.constant(b" [invalid format; arguments:");
     for position in 0..out.arguments().len() {

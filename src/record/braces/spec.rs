@@ -54,6 +54,7 @@ impl<'a> Operands<'a> {
         if one_of(input, b"{").is_none() {
             return number(input);
         }
+
         let argument = *self.arguments.get(self.select(input)?)?;
         one_of(input, b"}")?;
         match argument {
@@ -87,12 +88,14 @@ impl Spec {
         if one_of(input, b":}")? == b'}' {
             return Some(spec);
         }
+
         let first = *input.first()?;
         let fill_bytes = character_bytes(first);
         if matches!(input.get(fill_bytes), Some(b'<' | b'>' | b'^')) && !b"{}".contains(&first) {
             let fill = input.split_off(..fill_bytes)?;
             spec.fill.insert([0; _])[..fill_bytes].copy_from_slice(fill);
         }
+
         spec.align = one_of(input, b"<>^");
         spec.sign = one_of(input, b"+- ");
         spec.is_alternate = one_of(input, b"#").is_some();
@@ -103,15 +106,18 @@ impl Spec {
         if one_of(input, b".").is_some() {
             spec.precision = Some(operands.count(input)?);
         }
+
         // Only the classic locale is known here, and it does not group digits.
         one_of(input, b"L");
         spec.presentation = one_of(input, b"aAbBcdeEfFgGopsxX?");
-        one_of(input, b"}").map(|_| spec)
+        one_of(input, b"}")?;
+        Some(spec)
     }
 
     pub(in crate::record) fn shortcut(&self, kind: Kind, style: Style) -> Shortcut {
         let is_bare = self.width == 0 && !self.is_alternate;
         let is_spaced = !self.is_alternate && !self.pads_with_zeros && self.align != Some(b'^');
+
         match (kind, self.presentation, self.precision) {
             _ if self.sign.is_some() || self.fill.is_some() => Shortcut::None,
             (Kind::Signed | Kind::Unsigned, _, None) => self.integer_shortcut().with_sign(kind),
@@ -164,9 +170,12 @@ impl Spec {
     /// library to imitate: the `fmt` library left-aligns these words by default, like strings, and
     /// never pads them with zeros.
     pub(super) fn pad_non_finite(&self, text: &mut Text, start: usize, style: Style) {
-        let (is_fmt, columns) = (style == Style::Fmt, text.as_bytes().len() - start);
-        let spec = Self { fill: self.fill.filter(|fill| !is_fmt || fill[0] != b'0'), ..*self };
-        spec.pad(text, start, columns, if is_fmt && !self.pads_with_zeros { b'<' } else { b'>' });
+        let is_fmt = style == Style::Fmt;
+        let columns = text.as_bytes().len() - start;
+        let fill = self.fill.filter(|fill| !is_fmt || fill[0] != b'0');
+        let default_align = if is_fmt && !self.pads_with_zeros { b'<' } else { b'>' };
+
+        Self { fill, ..*self }.pad(text, start, columns, default_align);
     }
 
     /// Pads the formatted value in `text[start..]`, which is `columns` wide, to the field width.
@@ -179,9 +188,12 @@ impl Spec {
             b'^' => padding / 2,
             _ => 0,
         };
+
         let fill = self.fill.as_ref().map_or(&b" "[..], |fill| &fill[..character_bytes(fill[0])]);
         insert(text, start, fill, before);
-        (before..padding).for_each(|_| text.push(fill));
+        for _ in before..padding {
+            text.push(fill);
+        }
     }
 }
 
@@ -191,12 +203,17 @@ fn character_bytes(first: u8) -> usize {
 
 fn insert(text: &mut Text, at: usize, fill: &[u8], count: usize) {
     let moved = text.as_bytes().len() - at;
-    (0..count).for_each(|_| text.push(fill));
+    for _ in 0..count {
+        text.push(fill);
+    }
     text.as_mut_bytes()[at..].rotate_left(moved);
 }
 
+/// Consumes the next byte of `input` if it is among `expected`.
 fn one_of(input: &mut &[u8], expected: &[u8]) -> Option<u8> {
-    input.first().filter(|byte| expected.contains(byte))?;
+    if !expected.contains(input.first()?) {
+        return None;
+    }
     input.split_off_first().copied()
 }
 

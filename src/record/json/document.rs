@@ -54,7 +54,8 @@ impl Encoder {
     /// Appends the document of a record.
     pub(crate) fn write(&mut self, out: &mut Vec<u8>, entry: &Entry<'_>) {
         self.members.clear();
-        if !(self.style.passthrough && self.pass_through(out, entry)) {
+        let is_passed_through = self.style.passthrough && self.pass_through(out, entry);
+        if !is_passed_through {
             self.write_head(out, entry);
         }
         self.write_attributes(out, entry, None);
@@ -69,6 +70,7 @@ impl Encoder {
         self.members.clear();
         self.write_head(out, entry);
         self.write_attributes(out, entry, Some(&mut others));
+
         if let Some(members) = others.strip_prefix(b",") {
             out.extend_from_slice(&encode_key(FLAT_NAME));
             write_string(out, &[b"{", members, b"}"].concat());
@@ -94,15 +96,15 @@ impl Encoder {
         if passthrough || needs_timestamp || table.has_overlap {
             return None;
         }
+
         out.constant.extend_from_slice(&self.time_key);
-        out.placeholder(if schema == Schema::Plain {
-            Placeholder::Nanos
-        } else {
-            Placeholder::Timestamp
-        });
+        let time =
+            if schema == Schema::Plain { Placeholder::Nanos } else { Placeholder::Timestamp };
+        out.placeholder(time);
         out.constant.extend_from_slice(&self.severities[severity as usize]);
         out.quoted_message(outline)?;
         out.constant.extend_from_slice(&self.version);
+
         let members = outline.fields().chain(resource).zip(&table.steps);
         for (index, ((_, value), step)) in members.enumerate() {
             let (variable, key, form) = match (outline.variable(index), step) {
@@ -121,6 +123,7 @@ impl Encoder {
                 (Some(variable), Step::Hexadecimal(key)) => (variable, key, Form::Hexadecimal),
                 (Some(variable), Step::Integer(key, _)) => (variable, key, Form::Integer),
             };
+
             key.write(&mut out.constant);
             match form {
                 Form::Text | Form::Hexadecimal => out.string(Placeholder::Value(variable, form)),
@@ -129,6 +132,7 @@ impl Encoder {
                 }
             }
         }
+
         out.constant.push(b'}');
         Some(())
     }
@@ -140,12 +144,14 @@ impl Encoder {
             Schema::Plain => write_integer(out, entry.nanos),
             Schema::Otel | Schema::Ecs => self.time.write(out, entry.nanos),
         }
+
         match Severity::ALL.iter().position(|it| Some(it.name().as_bytes()) == entry.severity) {
             Some(index) => out.extend_from_slice(&self.severities[index]),
             None => out.extend_from_slice(&severity_fields(schema, entry.severity)),
         }
         write_string(out, entry.text);
         out.extend_from_slice(&self.version);
+
         if self.style.needs_timestamp && schema != Schema::Ecs {
             self.write_timestamp(out, entry);
         }
@@ -163,9 +169,11 @@ impl Encoder {
         if !self.members.push_json_members(text) || self.members.fields().is_empty() {
             return false;
         }
+
         // In valid JSON a line break can only be white space.
         let open = String::from_utf8_lossy(&text[..text.len() - 1]);
         out.extend(open.bytes().map(|byte| byte.max(b' ')));
+
         let needs_timestamp = self.style.needs_timestamp || self.style.schema == Schema::Ecs;
         if needs_timestamp && self.members.fields().get(TIMESTAMP).is_none() {
             self.write_timestamp(out, entry);
@@ -185,14 +193,18 @@ impl Encoder {
         let schema = self.style.schema;
         let mut shape = [entry.fields, entry.resource, self.members.fields()];
         let mut table = self.tables.get(&shape, || KeyTable::new(self.style, shape));
+
         let flattened;
         if table.has_overlap {
             flattened = shape.map(|fields| flatten(schema, fields));
             shape = flattened.each_ref().map(FieldsBuf::fields);
             table = self.tables.get(&shape, || KeyTable::new(self.style, shape));
         }
-        let (mut steps, mut exception) = (table.steps.iter(), [None; 3]);
-        let ([fields, resource, _], is_flat) = (shape, others.is_some());
+
+        let [fields, resource, _] = shape;
+        let is_flat = others.is_some();
+        let mut steps = table.steps.iter();
+        let mut exception = [None; 3];
         let mut write = |out: &mut Vec<u8>, fields| {
             for ((_, value), step) in Fields::zip(fields, &mut steps) {
                 match step {
@@ -202,18 +214,22 @@ impl Encoder {
             }
         };
         write(out, fields);
+
         if !is_flat && table.resource == resource.as_bytes() {
             out.extend_from_slice(&table.resource_json);
         } else {
             let start = out.len();
             write(out, resource);
-            let (encoded, json) = (resource.as_bytes(), &out[start..]);
+
+            let encoded = resource.as_bytes();
+            let json = &out[start..];
             let is_complete = !is_flat && exception.iter().all(Option::is_none);
             if is_complete && encoded.len() + json.len() <= CACHED_RESOURCE_BYTES_MAX {
                 encoded.clone_into(&mut table.resource);
                 json.clone_into(&mut table.resource_json);
             }
         }
+
         if exception.iter().any(Option::is_some) {
             write_exception(out, schema, exception);
         }
@@ -262,7 +278,8 @@ fn write_member(
 /// Returns the part of a JSON document between the timestamp and the message text: the severity's
 /// name and number, followed by the message's key.
 fn severity_fields(schema: Schema, severity: Option<&[u8]>) -> Vec<u8> {
-    let (names, mut out) = (schema.names(), Vec::new());
+    let names = schema.names();
+    let mut out = Vec::new();
     if let Some(severity) = severity {
         out.extend(encode_key(names.severity));
         write_string(&mut out, severity);
@@ -301,6 +318,7 @@ fn write_exception(out: &mut Vec<u8>, schema: Schema, values: [Option<Value<'_>>
     for (index, ((object, member), value)) in members.enumerate() {
         let mut key = encode_key(member);
         if index == 0 {
+            // The first member opens the object, with a brace in place of its comma.
             out.extend(encode_key(object));
             key[0] = b'{';
         }
@@ -317,14 +335,18 @@ fn write_exception(out: &mut Vec<u8>, schema: Schema, values: [Option<Value<'_>>
 fn flatten(schema: Schema, fields: Fields<'_>) -> FieldsBuf {
     fn add(out: &mut FieldsBuf, schema: Schema, name: &[u8], value: Value<'_>) {
         match value {
-            Value::Map(members) if !members.is_empty() && schema.is_object(name) => members
-                .for_each(|(member, value)| {
+            Value::Map(members) if !members.is_empty() && schema.is_object(name) => {
+                for (member, value) in members {
                     add(out, schema, &[name, member].join(&b'.'), value);
-                }),
+                }
+            }
             _ => out.push(name, value),
         }
     }
+
     let mut out = FieldsBuf::unbounded();
-    fields.for_each(|(name, value)| add(&mut out, schema, name, value));
+    for (name, value) in fields {
+        add(&mut out, schema, name, value);
+    }
     out
 }

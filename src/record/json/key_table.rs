@@ -74,7 +74,9 @@ impl EncodedKey {
     #[inline]
     pub(super) fn write(&self, out: &mut Vec<u8>) {
         let end = out.len() + self.bytes;
-        self.pieces.iter().for_each(|piece| out.extend_from_slice(piece));
+        for piece in &self.pieces {
+            out.extend_from_slice(piece);
+        }
         out.truncate(end);
     }
 }
@@ -82,21 +84,28 @@ impl EncodedKey {
 impl KeyTable {
     #[cold]
     pub(super) fn new(style: Style, [fields, resource, taken]: Shape<'_>) -> Self {
-        let (schema, own) = (style.schema, fields.count());
+        let schema = style.schema;
+        let own_count = fields.count();
         let overlaps =
             |(name, value): (_, Value<'_>)| value.kind() == Kind::Map && schema.is_object(name);
         let has_overlap =
             fields.chain(resource).chain(taken).any(overlaps) && schema != Schema::Plain;
+
         let meanings = [alias::meanings(fields, style.aliases), alias::meanings(resource, true)];
         let present: HashSet<_> = taken.map(|(name, _)| name).collect();
         let parents: HashSet<_> = taken.map(|(name, _)| root(name)).collect();
-        let (mut steps, mut used) = (Vec::new(), HashSet::new());
+        let mut steps = Vec::new();
+        let mut used = HashSet::new();
         let mut keys = Vec::from_iter(taken.map(Key::new));
+
         let attributes = fields.chain(resource).zip(meanings.concat());
         for (index, ((given, value), known)) in attributes.enumerate() {
             let (mut name, mut step) = field(style, known, given, value.kind());
-            let (is_map, is_repeated) = (value.kind() == Kind::Map, !used.insert(name.clone()));
-            let is_overridden = index >= own
+            let is_map = value.kind() == Kind::Map;
+            let is_repeated = !used.insert(name.clone());
+
+            let is_of_resource = index >= own_count;
+            let is_overridden = is_of_resource
                 && match schema {
                     Schema::Plain => fields.pairs().any(|(own, _)| overrides(own, given)),
                     Schema::Otel | Schema::Ecs => is_repeated,
@@ -109,6 +118,7 @@ impl KeyTable {
             } else if parents.contains(name.as_bytes()) {
                 name = escaped(&name);
             }
+
             match step {
                 Step::Skip => {}
                 Step::Integer(..) => {
@@ -118,23 +128,37 @@ impl KeyTable {
             }
             steps.push(step);
         }
+
         match schema {
             Schema::Plain => keys::number_duplicates(&mut keys),
             Schema::Otel | Schema::Ecs => {
                 keys::separate(&mut keys, &Vec::from_iter(schema.scalars()));
             }
         }
-        let mut keys = keys.iter().skip(taken.count());
-        let mut next = || keys.next().map(|key| EncodedKey::new(&key.name)).unwrap_or_default();
-        for step in &mut steps {
-            match step {
-                Step::Skip => {}
-                Step::Exception(_) => drop(next()),
-                Step::Value(key) | Step::String(key) | Step::Hexadecimal(key) => *key = next(),
-                Step::Integer(key, other) => (*key, *other) = (next(), next()),
+        set_keys(&mut steps, &keys[taken.count()..]);
+
+        Self { steps, has_overlap, ..Self::default() }
+    }
+}
+
+/// Gives `steps` their final `keys`, in order. A skipped attribute has none, and an integer two.
+fn set_keys(steps: &mut [Step], keys: &[Key]) {
+    let mut keys = keys.iter();
+    let mut next = || keys.next().map(|key| EncodedKey::new(&key.name)).unwrap_or_default();
+
+    for step in steps {
+        match step {
+            Step::Skip => {}
+            Step::Exception(_) => {
+                // `write_exception` makes its own keys.
+                next();
+            }
+            Step::Value(key) | Step::String(key) | Step::Hexadecimal(key) => *key = next(),
+            Step::Integer(key, other) => {
+                *key = next();
+                *other = next();
             }
         }
-        Self { steps, has_overlap, ..Self::default() }
     }
 }
 
@@ -147,20 +171,26 @@ fn field(style: Style, known: Option<&Known>, given: &[u8], kind: Kind) -> (Stri
     let unset = EncodedKey::default;
     let is_binary_id = kind == Kind::Bytes
         && known.is_some_and(|it| matches!(it.role, Role::TraceId | Role::SpanId));
+
     if schema == Schema::Plain {
         let name = String::from_utf8_lossy(given).into_owned();
         let is_fixed = schema.fixed().any(|fixed| fixed == name);
-        let step = match style.json_types {
-            true if is_binary_id => Step::Hexadecimal(unset()),
-            true => Step::Value(unset()),
-            false => Step::String(unset()),
+        let step = if !style.json_types {
+            Step::String(unset())
+        } else if is_binary_id {
+            Step::Hexadecimal(unset())
+        } else {
+            Step::Value(unset())
         };
         return (if is_fixed { escaped(&name) } else { name }, step);
     }
-    let (name, exception) = (keys::path(given), schema.names().exception);
+
+    let name = keys::path(given);
+    let exception = schema.names().exception;
     if let Some(index) = EXCEPTION.iter().position(|attribute| *attribute == name) {
         return (exception[index].to_owned(), Step::Exception(index));
     }
+
     match known {
         Some(known) if is_binary_id => {
             (schema.name_of(known).to_owned(), Step::Hexadecimal(unset()))
@@ -171,10 +201,10 @@ fn field(style: Style, known: Option<&Known>, given: &[u8], kind: Kind) -> (Stri
         Some(known) => (schema.name_of(known).to_owned(), Step::String(unset())),
         None if exception.contains(&name.as_str()) => (name, Step::String(unset())),
         None => {
-            let is_built_in = schema.scalars().any(|path| path == name)
-                || schema.is_object(given)
-                || name.starts_with('_')
-                    && METADATA.split(' ').any(|own| own.as_bytes() == root(given));
+            let is_metadata = name.starts_with('_')
+                && METADATA.split(' ').any(|own| own.as_bytes() == root(given));
+            let is_built_in =
+                schema.scalars().any(|path| path == name) || schema.is_object(given) || is_metadata;
             (if is_built_in { escaped(&name) } else { name }, Step::Value(unset()))
         }
     }

@@ -27,21 +27,28 @@ impl Key {
 /// duplicate or conflicting. Returns `None` if a quick check shows that all names can be used as
 /// they are.
 pub(super) fn of_map(members: Fields<'_>) -> Option<Vec<Key>> {
-    let mut seen = [b"".as_slice(); PAIRWISE_MAX];
-    let is_plain = members.pairs().enumerate().all(|(index, (name, _))| {
-        let is_plain = index < PAIRWISE_MAX
-            && !name.is_empty()
-            && name.iter().all(|byte| byte.is_ascii_graphic() && *byte != b'.')
-            && !seen[..index].contains(&name);
-        seen[index % PAIRWISE_MAX] = name;
-        is_plain
-    });
-    if is_plain {
+    if has_plain_names(members) {
         return None;
     }
+
     let mut keys = Vec::from_iter(members.map(Key::new));
     separate(&mut keys, &[]);
     Some(keys)
+}
+
+/// Returns whether a map is small, and its names are distinct and need no change.
+#[inline]
+fn has_plain_names(members: Fields<'_>) -> bool {
+    let mut seen = [b"".as_slice(); PAIRWISE_MAX];
+    for (index, (name, _)) in members.pairs().enumerate() {
+        let is_plain =
+            !name.is_empty() && name.iter().all(|byte| byte.is_ascii_graphic() && *byte != b'.');
+        if index >= PAIRWISE_MAX || !is_plain || seen[..index].contains(&name) {
+            return false;
+        }
+        seen[index] = name;
+    }
+    true
 }
 
 /// Returns `name` as a dotted path that Elasticsearch accepts: blank segments and excess dots
@@ -70,6 +77,7 @@ pub(super) fn separate(keys: &mut [Key], scalars: &[&str]) {
             *name = name[..at].to_owned() + &name[at..].replace('.', "_");
         }
     }
+
     number_duplicates(keys);
 }
 

@@ -1,65 +1,7 @@
 //! Records as JSON documents, and the encoding of single values.
 //!
-//! # Field names
-//!
-//! | Field | `json` | `otel` | `ecs` |
-//! |---|---|---|---|
-//! | Time | `time_ns` (integer) | `timestamp` | `@timestamp` |
-//! | Severity | `severity` | `severity_text`, `severity_number` | `log.level`, `event.severity` |
-//! | Message | `message` | `body` | `message` |
-//! | `logger`, `target` | unchanged | `otel.scope.name` | `log.logger` |
-//! | `thread` | unchanged | `thread.name` | `process.thread.name` |
-//! | `service`, `host` | unchanged | `service.name`, `host.name` | as `otel` |
-//! | `trace_id`, `span_id` | unchanged | unchanged | `trace.id`, `span.id` |
-//! | `exception.*` | unchanged | `exception` object | `error` object |
-//! | Origin | only with `json.types` | `host.name`, `process.pid` | as `otel` |
-//!
-//! * Add static fields with `attributes=service:shop`.
-//! * `traceId`, `spanId`, `otelTraceID` and `otelSpanID` are aliases of the trace fields, also in
-//!   OTLP.
-//! * `host`, `service` and `target` are aliases only as strings, and if no other attribute sets the
-//!   field. Set `aliases=false` if they mean something else in your records.
-//! * An attribute named like a built-in field gets a `_` prefix. A duplicate name gets a `_2`
-//!   suffix. The prefix `logdrive.` is reserved.
-//! * Invalid UTF-8 is replaced with U+FFFD.
-//! * Sidecar records and records recovered from rings have no `process.pid`.
-//!
-//! # Types
-//!
-//! | Type | `otel`, `ecs`, `json.types` | OTLP |
-//! |---|---|---|
-//! | Null, boolean, string | The JSON type | The OTLP type |
-//! | Signed or unsigned 64-bit integer | Number | Integer; string from 2^63 |
-//! | Double | Number such as `2.0`; `"NaN"`, `"Infinity"`, `"-Infinity"` | Double |
-//! | Bytes | Base64 string | Bytes |
-//! | Array, map | Array, object | Array, key-value list |
-//!
-//! A container that contains itself becomes `[circular]`. Members beyond 32 levels or 192 KiB per
-//! attribute (Python and Java: 75% of `record.bytes_max`) become `[truncated]`. Other members and
-//! attributes are unaffected.
-//!
-//! # Index mappings
-//!
-//! In `otel` and `ecs`, no attribute can change the type of a built-in field, and names that
-//! Elasticsearch would reject are changed:
-//!
-//! | Attribute | Field |
-//! |---|---|
-//! | `host={"ip": …}`, a map named like a built-in object | `host.ip` |
-//! | `error="x"`, a scalar named like one | `_error` |
-//! | `message.id`, or `user.id` beside a scalar `user` | `message_id`, `user_id` |
-//! | `_id` and other metadata fields | `__id` |
-//! | An empty name, `a..b` | `_`, `a._.b` |
-//!
-//! The `elasticsearch` output adds `@timestamp` to `otel` documents, for data streams.
-//!
-//! # Passthrough
-//!
-//! With `passthrough=true`, a message that is a JSON object becomes the document and is not encoded
-//! twice. Use it with logstash-logback-encoder or structlog's `JSONRenderer`. Its members are not
-//! renamed. logdrive appends a missing `@timestamp` (for `ecs` and Elasticsearch) and the
-//! attributes that the object lacks. Other messages are encoded as usual. `format=text` and OTLP
-//! always send the message unchanged. A relay to an HTTP output needs the option too.
+//! docs/file-formats.md specifies the documents: their field names, their types, and the renaming
+//! of attributes that an index would reject.
 
 mod document;
 mod key_table;
@@ -146,6 +88,7 @@ fn write_array(out: &mut Vec<u8>, members: Fields<'_>, keys: Keys) {
 
 fn write_map(out: &mut Vec<u8>, members: Fields<'_>, keys: Keys) {
     let renamed = if keys == Keys::Indexable { keys::of_map(members) } else { None };
+
     out.push(b'{');
     for (index, (name, value)) in members.enumerate() {
         if index > 0 {

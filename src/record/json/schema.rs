@@ -62,8 +62,10 @@ impl Style {
             b"ecs" => Schema::Ecs,
             _ => return None,
         };
+
         let has = |option: &[u8]| words.clone().any(|word| word == option);
-        let (aliases, passthrough) = (has(b"aliases"), has(b"passthrough"));
+        let aliases = has(b"aliases");
+        let passthrough = has(b"passthrough");
         Some(Self { schema, aliases, passthrough, ..Self::default() })
     }
 }

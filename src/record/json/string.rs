@@ -22,9 +22,10 @@ pub(crate) fn write_string(out: &mut Vec<u8>, text: &[u8]) {
 
 fn write_escaped(out: &mut Vec<u8>, mut text: &[u8]) {
     loop {
-        let plain;
-        (plain, text) = text.split_at(plain_prefix::<false>(text));
+        let (plain, rest) = text.split_at(plain_prefix::<false>(text));
         out.extend_from_slice(plain);
+        text = rest;
+
         match text.split_off_first() {
             None => return,
             Some(byte @ (b'"' | b'\\')) => out.extend_from_slice(&[b'\\', *byte]),
@@ -52,6 +53,7 @@ pub(crate) fn read_escape(raw: &[u8]) -> Option<(char, usize)> {
         let digit = |byte: &u8| char::from(*byte).to_digit(16);
         digits.iter().try_fold(0_u16, |unit, byte| Some(unit << 4 | digit(byte)? as u16))
     };
+
     let character = match raw.get(1)? {
         b'n' => '\n',
         b't' => '\t',
@@ -74,11 +76,13 @@ pub(crate) fn read_escape(raw: &[u8]) -> Option<(char, usize)> {
 pub(crate) fn plain_prefix<const ASCII: bool>(text: &[u8]) -> usize {
     let blocks = text.as_chunks().0.iter().take_while(|block| is_plain::<ASCII>(block));
     let start = BLOCK_BYTES * blocks.count();
+
     for (index, word) in text[start..].as_chunks().0.iter().enumerate() {
         if let Some(at) = first_special::<ASCII>(u64::from_le_bytes(*word)) {
             return start + 8 * index + at;
         }
     }
+
     // Zero padding is a control character, and ends the search.
     text.len().saturating_sub(8) + first_special::<ASCII>(last_word(text)).unwrap_or(8)
 }
@@ -112,6 +116,7 @@ fn first_special<const ASCII: bool>(word: u64) -> Option<usize> {
     let is_not = |byte: u8| (low ^ (u64::from(byte) * ONES)) + 0x7f * ONES;
     let is_printable = (low + 0x60 * ONES) & !(low + ONES);
     let is_plain = is_printable & is_not(b'"') & is_not(b'\\');
+
     let special = if ASCII { !is_plain | word } else { !is_plain & !word } & HIGH_BITS;
     (special != 0).then(|| special.trailing_zeros() as usize / 8)
 }

@@ -34,6 +34,7 @@ impl TimeText {
     #[inline]
     pub(super) fn write(&mut self, out: &mut Vec<u8>, nanos: u64) {
         out.extend_from_slice(&self.start(nanos));
+
         // Adding 10^9 preserves the fraction's leading zeros. The extra 1 becomes the decimal
         // point.
         let point = out.len();

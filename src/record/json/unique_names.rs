@@ -25,18 +25,21 @@ impl UniqueNames {
             self.seen.insert(key, 1);
             return None;
         };
+
         loop {
             number += 1;
             self.numbered.clear();
             self.numbered.extend_from_slice(name);
             // Writing into memory does not fail.
             let _infallible = write!(self.numbered, "_{number}");
+
             let numbered = self.hasher.hash_one(self.numbered.as_slice());
             if let Entry::Vacant(free) = self.seen.entry(numbered) {
                 free.insert(1);
                 break;
             }
         }
+
         self.seen.insert(key, number);
         Some(number)
     }

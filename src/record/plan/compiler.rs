@@ -68,7 +68,9 @@ impl Compiler {
         self.message[0] = self.mark();
         for (constant, placeholder) in outline.message() {
             self.constant.extend_from_slice(constant);
-            placeholder.into_iter().for_each(|placeholder| self.placeholder(placeholder));
+            if let Some(placeholder) = placeholder {
+                self.placeholder(placeholder);
+            }
         }
         self.message[1] = self.mark();
     }
@@ -81,16 +83,19 @@ impl Compiler {
     pub(crate) fn quoted_message(&mut self, outline: &Outline) -> Option<()> {
         self.constant.push(b'"');
         self.message[0] = self.mark();
+
         for (constant, placeholder) in outline.message() {
             let mut quoted = Vec::new();
             write_string(&mut quoted, str::from_utf8(constant).ok()?.as_bytes());
             let escaped = &quoted[1..quoted.len() - 1];
             self.escape_bytes += escaped.len() - constant.len();
             self.constant.extend_from_slice(escaped);
-            placeholder
-                .into_iter()
-                .for_each(|placeholder| self.framed(placeholder, Framing::EscapedMessage));
+
+            if let Some(placeholder) = placeholder {
+                self.framed(placeholder, Framing::EscapedMessage);
+            }
         }
+
         self.message[1] = self.mark();
         self.constant.push(b'"');
         Some(())
@@ -103,16 +108,20 @@ impl Compiler {
         if column.alignment != Alignment::Left {
             return None;
         }
+
         self.is_line = true;
         self.message[0] = self.mark();
+
         let mut ending_bytes = 0;
         let mut parts = outline.message().peekable();
         while let Some((mut constant, placeholder)) = parts.next() {
-            if placeholder.is_none() && parts.peek().is_none() {
+            let is_last = placeholder.is_none() && parts.peek().is_none();
+            if is_last {
                 let text = line::without_line_ending(constant);
                 ending_bytes = constant.len() - text.len();
                 constant = text;
             }
+
             if !constant.split(|byte| *byte == b'\t').all(line::is_printable) {
                 return None;
             }
@@ -121,6 +130,7 @@ impl Compiler {
                 self.framed(placeholder, Framing::Line);
             }
         }
+
         self.message[1] = self.mark();
         self.message[1].offset += ending_bytes;
         if !column.is_plain() {
@@ -136,9 +146,10 @@ impl Compiler {
 
     /// Appends an attribute's value to a line of text.
     pub(crate) fn column(&mut self, variable: Variable, column: Column) {
-        match column.is_plain() {
-            true => self.framed(Placeholder::Value(variable, Form::Text), Framing::Line),
-            false => self.placeholder(Placeholder::Column(variable, column)),
+        if column.is_plain() {
+            self.framed(Placeholder::Value(variable, Form::Text), Framing::Line);
+        } else {
+            self.placeholder(Placeholder::Column(variable, column));
         }
     }
 
@@ -150,23 +161,25 @@ impl Compiler {
     /// Marks the current position as the end of the Kafka record's value. The caller must then
     /// append the record's header section: `header_count` as a varint, followed by the headers.
     pub(crate) fn end_value(&mut self, header_count: usize) {
-        (self.value_end, self.header_count) = (self.mark(), header_count);
+        self.value_end = self.mark();
+        self.header_count = header_count;
     }
 
     /// Returns the compiled plan, or `None` if it has too many steps or a constant is too long.
     pub(crate) fn finish(mut self) -> Option<Plan> {
         self.step(0, Shortcut::End, Framing::None);
-        let Self { steps, placeholders, message, escape_bytes, value_end, header_count, .. } = self;
-        let fits = steps.len() <= STEPS_MAX && !self.is_oversized;
-        let (steps, placeholders, keys) = (steps.into(), placeholders.into(), self.keys.into());
-        fits.then_some(Plan {
-            steps,
-            placeholders,
-            keys,
-            message,
-            escape_bytes,
-            value_end,
-            header_count,
+        if self.steps.len() > STEPS_MAX || self.is_oversized {
+            return None;
+        }
+
+        Some(Plan {
+            steps: self.steps.into(),
+            placeholders: self.placeholders.into(),
+            keys: self.keys.into(),
+            message: self.message,
+            escape_bytes: self.escape_bytes,
+            value_end: self.value_end,
+            header_count: self.header_count,
             is_line: self.is_line,
             omits_key: self.omits_key,
         })
@@ -184,13 +197,17 @@ impl Compiler {
     fn step(&mut self, at: u8, shortcut: Shortcut, framing: Framing) {
         let mut constant = std::mem::take(&mut self.constant);
         self.is_oversized |= constant.len() > OUTPUT_BYTES_MAX;
+
         self.hash = XxHash32::oneshot(self.hash, &constant);
         let is_shared = constant.len() >= SHARED_BYTES_MIN;
-        self.keys.push(if is_shared { XxHash32::oneshot(0, &constant) } else { self.hash } as u16);
+        let key = if is_shared { XxHash32::oneshot(0, &constant) } else { self.hash };
+        self.keys.push(key as u16);
+
         let constant_bytes = constant.len() as u16;
         constant.resize(constant.len().max(1).next_multiple_of(PIECE_BYTES), 0);
         let pieces = constant.as_chunks().0;
-        let (first, more) = (pieces[0], pieces[1..].into());
+        let first = pieces[0];
+        let more = pieces[1..].into();
         self.steps.push(Step { first, more, constant_bytes, at, shortcut, framing });
     }
 }

@@ -50,6 +50,7 @@ pub(super) fn decimal(number: u64) -> ([u8; 16], usize) {
 #[inline(always)]
 pub(super) fn hexadecimal(number: u64, is_upper: bool) -> ([u8; 16], usize) {
     let letter_offset = u64::from(if is_upper { b'A' } else { b'a' } - b'9' - 1);
+    // Spreads eight nibbles over eight bytes, and turns each into its character.
     let eight = |half: u64| {
         let spread = (half | half << 16) & 0x0000_ffff_0000_ffff;
         let spread = (spread | spread << 8) & 0x00ff_00ff_00ff_00ff;
@@ -57,6 +58,7 @@ pub(super) fn hexadecimal(number: u64, is_upper: bool) -> ([u8; 16], usize) {
         let letters = (nibbles + 0x0606_0606_0606_0606) >> 4 & 0x0101_0101_0101_0101;
         (nibbles + ZEROS + letters * letter_offset).swap_bytes()
     };
+
     let zeros = (number | 1).leading_zeros() / 4;
     let aligned = number << (4 * zeros);
     let digits = u128::from(eight(aligned >> 32)) | u128::from(eight(aligned & 0xffff_ffff)) << 64;
@@ -78,7 +80,8 @@ pub(super) fn decimals(fraction: u64, count: u8) -> [u8; 16] {
 #[inline(always)]
 pub(super) fn thousandths(fraction: u64) -> ([u8; 4], usize) {
     let fraction = fraction as u32;
-    let (tenths, hundredths) = (fraction / 100, fraction / 10);
+    let tenths = fraction / 100;
+    let hundredths = fraction / 10;
     let values =
         tenths << 8 | (hundredths - 10 * tenths) << 16 | (fraction - 10 * hundredths) << 24;
     let length = 4 - values.leading_zeros() as usize / 8;

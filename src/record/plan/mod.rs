@@ -3,22 +3,17 @@
 //! record's values.
 //!
 //! A plan is only an optimization. It writes exactly what the general encoders would write, or
-//! declines the record, which the general encoders then write.
+//! declines the record, which they then write. It declines nested values, exceptions, invalid UTF-8
+//! in JSON, `passthrough`, and records above [`OUTPUT_BYTES_MAX`]. With `redact`, it also declines
+//! a record in whose names, values or message the last part of a listed name occurs.
 //!
-//! The encoder compiles each recurring call site into a plan: typed placeholders between constants
-//! that already hold the escaped format, keys, location, resource and Kafka headers. A record that
-//! arrives formatted gets a plan for its *shape*, the names and types of its attributes. A plan
-//! renders into an 8 KiB buffer, because lengths precede the record. An encoder keeps up to 4 MiB
-//! of plans.
-//!
-//! The general encoders write the same bytes, and handle what plans decline: nested values,
-//! exceptions, invalid UTF-8 in JSON, `passthrough` and larger records. With `redact`, a plan also
-//! declines a record in whose names, values or message the last part of a listed name occurs.
+//! The constants already hold the escaped format, keys, location, resource and Kafka headers. A
+//! record that arrives formatted gets the plan of its shape. A plan renders into a buffer of
+//! [`WINDOW_BYTES`], because lengths precede the record.
 //!
 //! A layout is compiled into the plan too, with the level, location and process ID as constants.
 //! Columns and text in any script stay on the plan, but a value that needs an escape does not. The
-//! spool then holds finished lines, which the writer only copies. A local output compresses batches
-//! only while more than 4 MiB or an eighth of its quota waits. The default line is made by the
+//! spool then holds finished lines, which the writer only copies. The default line is made by the
 //! writer, so that its records can still be drained to any destination.
 
 mod compiler;

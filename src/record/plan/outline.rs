@@ -31,14 +31,13 @@ impl Outline {
     pub(in crate::record) fn of_message(message: &Message, kinds: &[Kind]) -> Self {
         let parts = message.parts().map(|(constant, placeholder)| {
             let placeholder = placeholder.map(|argument| {
-                let (at, form) = (argument.at, Form::Argument(argument.conversion));
-                Placeholder::Value(
-                    Variable { at: at as u8, kind: kinds[at], is_c_text: false },
-                    form,
-                )
+                let at = argument.at;
+                let variable = Variable { at: at as u8, kind: kinds[at], is_c_text: false };
+                Placeholder::Value(variable, Form::Argument(argument.conversion))
             });
             (constant.to_vec(), placeholder)
         });
+
         Self { message: parts.collect(), fields: FieldsBuf::unbounded(), variables: Vec::new() }
     }
 
@@ -48,11 +47,13 @@ impl Outline {
     pub(crate) fn of_shape(fields: Fields<'_>) -> Option<Self> {
         let message = vec![(Vec::new(), Some(Placeholder::Message))];
         let mut outline = Self { message, fields: FieldsBuf::unbounded(), variables: Vec::new() };
+
         for (at, (name, value)) in fields.enumerate() {
             let kind = Kind::of_value(value.kind());
             let variable = Variable { at: at as u8, kind, is_c_text: false };
             outline.push(name, value, Some(variable))?;
         }
+
         (outline.variables.len() <= VALUES_MAX).then_some(outline)
     }
 
@@ -78,10 +79,13 @@ impl Outline {
         value: Value<'_>,
         variable: Option<Variable>,
     ) -> Option<()> {
-        (!is_reserved(name) && !value.kind().is_nested()).then(|| {
-            self.fields.push(name, value);
-            self.variables.push(variable);
-        })
+        if is_reserved(name) || value.kind().is_nested() {
+            return None;
+        }
+
+        self.fields.push(name, value);
+        self.variables.push(variable);
+        Some(())
     }
 
     pub(super) fn message(&self) -> impl Iterator<Item = (&[u8], Option<Placeholder>)> {

@@ -87,6 +87,7 @@ impl Placeholder {
             }
             Placeholder::Value(variable, form) => (*variable, form),
         };
+
         match (form, kind) {
             (Form::Argument(conversion), _) => conversion.shortcut(kind),
             (Form::Text, Kind::Float) if is_c_text => Shortcut::ShortestWithPoint,
@@ -128,6 +129,7 @@ impl Form {
                 Some(())
             })??;
         }
+
         text.is_whole().then_some(if json.is_empty() { text.as_bytes() } else { json })
     }
 }

@@ -82,6 +82,7 @@ fn words_of(fields: Fields<'_>) -> impl Iterator<Item = u64> {
         if field.kind == Kind::String as u8 || field.kind == Kind::Bytes as u8 {
             return Some((field.value_at as u64) << 32 | field.value_bytes as u64);
         }
+
         let value = fields.as_bytes().get(field.value_at..at)?;
         Some(match value.first_chunk() {
             Some(word) => u64::from_le_bytes(*word),
@@ -112,6 +113,7 @@ impl<'a> Input<'a> {
 
 impl Renderer {
     /// Creates a renderer for plans whose time placeholders refer to `times`.
+    // Not inlined, so that the large value does not add to the stack frame of a client's setup.
     #[inline(never)]
     pub(crate) fn new(times: &[TimeFormat]) -> Box<Self> {
         let lines = Vec::from_iter(times.iter().cloned().map(LineTime::new));
@@ -145,6 +147,7 @@ impl Renderer {
         if offset != call.bytes.len() as u64 {
             return None;
         }
+
         let end = self.run(plan, &Input { bytes: call.bytes, message: &[], inherited, nanos })?;
         Some(self.rendered(plan, end))
     }
@@ -164,6 +167,7 @@ impl Renderer {
         if bytes.len() + message.len() > OUTPUT_BYTES_MAX {
             return None;
         }
+
         for (place, word) in self.words.iter_mut().zip(words_of(fields)) {
             *place = word;
         }
@@ -175,18 +179,22 @@ impl Renderer {
 
     /// Executes `plan` to write one record into the renderer's output buffer. Returns the record's
     /// length in bytes, or `None` if it does not fit or a value cannot be written.
+    // Not inlined, so that `call` and `shaped` share one copy of the loop.
     #[inline(never)]
     fn run(&mut self, plan: &Plan, input: &Input<'_>) -> Option<usize> {
         let mut out = Output { window: &mut self.window, end: 0 };
         self.slow_path.escape_bytes = plan.escape_bytes;
+
         for (index, step) in plan.steps.iter().enumerate() {
             self.starts[index % STEPS_MAX] = out.end as u16;
             out.constant(step);
             let start = out.end;
+
             let word = match step.at.checked_sub(INHERITED_AT) {
                 None => self.words[usize::from(step.at)],
                 Some(at) => *input.inherited.words.get(usize::from(at))?,
             };
+
             if out.shortcut(step, word, input, &mut self.times).is_none() {
                 backport::cold_path();
                 if let Shortcut::MessageEnd(column) = step.shortcut {
@@ -196,10 +204,12 @@ impl Renderer {
                 let placeholder = plan.placeholders.get(index)?;
                 out.copy(self.slow_path.write(placeholder, step, word, input, &mut self.times)?)?;
             }
+
             if step.framing == Framing::Header {
                 out.write_length(start)?;
             }
         }
+
         let is_indented = out.window[0] == b'\t' && plan.is_line;
         (out.end <= OUTPUT_BYTES_MAX && !is_indented).then_some(out.end)
     }
@@ -242,6 +252,7 @@ struct SlowPath {
 }
 
 impl SlowPath {
+    // Not inlined, so that the loop in `Renderer::run` stays small.
     #[inline(never)]
     fn write<'a>(
         &'a mut self,
@@ -255,6 +266,7 @@ impl SlowPath {
         self.text.clear();
         self.json.clear();
         self.line.clear();
+
         let bytes = match placeholder {
             Placeholder::Nanos | Placeholder::Timestamp | Placeholder::MessageEnd(_) => {
                 return None;
@@ -279,6 +291,7 @@ impl SlowPath {
                 return Some(self.line.as_bytes());
             }
         };
+
         match framing {
             _ if verbatim::is_ascii(framing, bytes) => return Some(bytes),
             Framing::Line => return line::is_printable(bytes).then_some(bytes),
@@ -288,6 +301,7 @@ impl SlowPath {
             }
             Framing::None | Framing::Header | Framing::Escaped | Framing::EscapedMessage => {}
         }
+
         // Invalid UTF-8 could form a character with its neighbour.
         self.quoted.clear();
         json::write_string(&mut self.quoted, str::from_utf8(bytes).ok()?.as_bytes());
@@ -302,8 +316,9 @@ impl SlowPath {
 /// Appends bytes to the buffer `window`, of which the first `end` bytes are already written. A
 /// method that returns `None` leaves `end` unchanged.
 ///
-/// The methods for a record's time and message are not inlined. Their input is the same in every
-/// step, so the compiler would compute all of them before the first step of any plan.
+/// Some methods are not inlined, so that only the plans that use them pay for them. The time and
+/// the message are the same in every step, so the compiler would otherwise format all of them
+/// before the first step of any plan.
 struct Output<'a> {
     window: &'a mut [u8; WINDOW_BYTES + PIECE_BYTES],
     end: usize,
@@ -410,11 +425,13 @@ impl Output<'_> {
         Some(())
     }
 
+    // Not inlined: see [`Output`].
     #[inline(never)]
     fn nanos(&mut self, nanos: u64) -> Option<()> {
         self.copy(itoa::Buffer::new().format(nanos).as_bytes())
     }
 
+    // Not inlined: see [`Output`].
     #[inline(never)]
     fn timestamp(&mut self, time: &mut TimeText, nanos: u64) {
         let start = time.start(nanos);
@@ -423,15 +440,18 @@ impl Output<'_> {
         self.put((*b"Z\"", 2));
     }
 
+    // Not inlined: see [`Output`].
     #[inline(never)]
     fn message(&mut self, framing: Framing, message: &[u8]) -> Option<()> {
         self.text(framing, message)
     }
 
+    // Not inlined: see [`Output`].
     #[inline(never)]
     fn time(&mut self, time: &mut LineTime, nanos: u64) -> Option<()> {
         let parts = time.parts(nanos / NANOS_PER_SECOND)?;
         let fraction = nanos % NANOS_PER_SECOND;
+
         self.put(parts.before);
         if parts.digits == 9 {
             self.store(self.end + 8, &[b'0' + (fraction % 10) as u8]);
@@ -459,6 +479,7 @@ impl Output<'_> {
         self.ascii(framing, text).or_else(|| self.beyond_ascii(framing, text))
     }
 
+    // Not inlined, so that the path for ASCII stays small.
     #[inline(never)]
     fn beyond_ascii(&mut self, framing: Framing, text: &[u8]) -> Option<()> {
         let is_verbatim = match framing {
@@ -466,7 +487,10 @@ impl Output<'_> {
             Framing::Line => verbatim::is_verbatim(Framing::Line, text),
             _ => verbatim::is_verbatim(framing, text),
         };
-        is_verbatim.then_some(())?;
+        if !is_verbatim {
+            return None;
+        }
+
         self.ascii(Framing::None, text)
     }
 
@@ -474,14 +498,19 @@ impl Output<'_> {
     /// which may overlap.
     #[inline(always)]
     fn ascii(&mut self, framing: Framing, text: &[u8]) -> Option<()> {
-        let (start, end) = (self.end, self.end + text.len());
+        let start = self.end;
+        let end = start + text.len();
+
         let bits = if text.len() > PIECE_BYTES {
-            verbatim::is_ascii(framing, text).then_some(())?;
+            if !verbatim::is_ascii(framing, text) {
+                return None;
+            }
             return self.copy(text);
         } else if let Some((first, last)) = text.first_chunk::<16>().zip(text.last_chunk::<16>()) {
             self.store(start, first);
             self.store(end - 16, last);
-            let (first, last) = (u128::from_le_bytes(*first), u128::from_le_bytes(*last));
+            let first = u128::from_le_bytes(*first);
+            let last = u128::from_le_bytes(*last);
             special_bits(framing, first as u64)
                 | special_bits(framing, (first >> 64) as u64)
                 | special_bits(framing, last as u64)
@@ -494,15 +523,18 @@ impl Output<'_> {
         } else if let Some((first, last)) = text.first_chunk().zip(text.last_chunk()) {
             self.store(start, first);
             self.store(end - 4, last);
-            let (low, high) = (u32::from_le_bytes(*first), u32::from_le_bytes(*last));
+            let low = u32::from_le_bytes(*first);
+            let high = u32::from_le_bytes(*last);
             special_bits(framing, u64::from(low) | u64::from(high) << 32)
         } else if let Some((first, last)) = text.first().zip(text.last()) {
+            // These three cover one to three bytes, and no framing changes the filler.
             let word = [*first, text[text.len() / 2], *last, b'a', b'a', b'a', b'a', b'a'];
             self.store(start, &word);
             special_bits(framing, u64::from_le_bytes(word))
         } else {
             0
         };
+
         if bits != 0 {
             return None;
         }
@@ -537,6 +569,7 @@ impl Output<'_> {
     }
 
     /// Appends `value`, cut and padded, if the part that is shown needs no escape.
+    // Not inlined: see [`Output`].
     #[inline(never)]
     fn column(&mut self, column: Column, value: &[u8]) -> Option<()> {
         let value = column.shown(value);
@@ -544,11 +577,13 @@ impl Output<'_> {
         if self.padded_ascii(Framing::Line, ascii, column.padding(ascii.len())).is_some() {
             return Some(());
         }
+
         let (bytes, count) = verbatim::characters(Framing::Line, value, column.characters_max())?;
         self.padded_ascii(Framing::None, value.get(..bytes)?, column.padding(count))
     }
 
     /// Appends `value`, cut and padded, if the part that is shown is ASCII that no framing changes.
+    // Not inlined: see [`Output`].
     #[inline(never)]
     fn fitted(&mut self, width: Width, value: &[u8]) -> Option<()> {
         let shown = width.cut_ascii(value);
@@ -556,15 +591,21 @@ impl Output<'_> {
     }
 
     /// Pads the text that begins at the offset `start`. Returns `None` if it must be cut.
+    // Not inlined: see [`Output`].
     #[inline(never)]
     fn pad_from(&mut self, start: usize, column: Column) -> Option<()> {
         let text = self.window.get(start..self.end)?;
-        let count = match text.is_ascii() {
-            true => text.len(),
-            false => text.iter().filter(|byte| !matches!(byte, 0x80..=0xbf)).count(),
+        let count = if text.is_ascii() {
+            text.len()
+        } else {
+            text.iter().filter(|byte| !matches!(byte, 0x80..=0xbf)).count()
         };
-        (count <= column.characters_max()).then_some(())?;
-        self.spaces(column.padding(count).1);
+        if count > column.characters_max() {
+            return None;
+        }
+
+        let (_, after) = column.padding(count);
+        self.spaces(after);
         Some(())
     }
 
@@ -578,6 +619,7 @@ impl Output<'_> {
             Radix::Decimal => digits::decimal(number),
             _ => digits::hexadecimal(number, radix == Radix::UpperHex),
         };
+
         self.put(([fill; WIDTH_MAX], end.saturating_sub(self.end + count)));
         self.put((digits, count));
     }
@@ -590,6 +632,7 @@ impl Output<'_> {
         if width > 0 {
             self.put(([b' '; WIDTH_MAX], usize::from(width).saturating_sub(count + decimals)));
         }
+
         self.put((digits, count));
         self.put((digits::decimals(fraction, precision), decimals));
         Some(())
@@ -601,19 +644,25 @@ impl Output<'_> {
         if !(1e-3..1e12).contains(&number) && number.to_bits() != 0 {
             return None;
         }
+
         // No two decimals of up to 15 digits give the same double, so such a match is the shortest.
         let thousandths = (number * 1000.0 + 0.5) as i64;
         if thousandths as f64 / 1000.0 != number {
-            digits::has_no_tie(number).then_some(())?;
+            if !digits::has_no_tie(number) {
+                return None;
+            }
             return self.copy(zmij::Buffer::new().format_finite(number).as_bytes());
         }
-        let (whole, fraction) = (thousandths as u64 / 1000, thousandths as u64 % 1000);
+
+        let whole = thousandths as u64 / 1000;
+        let fraction = thousandths as u64 % 1000;
         let (decimals, length) = digits::thousandths(fraction);
         let length = match style {
             Shortcut::ShortestWithPoint => length.max(2),
             Shortcut::ShortestOfStdFormat if length == 0 && whole >= 100_000 => return None,
             _ => length,
         };
+
         self.put(digits::decimal(whole));
         self.put((decimals, length));
         Some(())
@@ -629,6 +678,7 @@ impl Output<'_> {
             self.store(start - 1, &[zigzagged as u8]);
             return Some(());
         }
+
         self.window.get_mut(start..=self.end)?.copy_within(..zigzagged / 2, 1);
         self.store(start - 1, &[zigzagged as u8 | 0x80, (zigzagged >> 7) as u8]);
         self.end += 1;

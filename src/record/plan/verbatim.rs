@@ -15,6 +15,7 @@ pub(super) fn special_bits(framing: Framing, word: u64) -> u64 {
     let below = |byte: u8| word.wrapping_sub(u64::from(byte) * ONES);
     let equal = |byte: u8| (word ^ (u64::from(byte) * ONES)).wrapping_sub(ONES);
     let beyond_tilde = word | word.wrapping_add(ONES);
+
     let bits = match framing {
         Framing::None | Framing::Header => 0,
         Framing::Escaped | Framing::EscapedMessage => {
@@ -54,20 +55,26 @@ fn is_alphabetic(framing: Framing, text: &[u8]) -> bool {
     let mut wrong = 0;
     // The high bits of the bytes that must continue a character.
     let mut expected = 0;
+
     loop {
         let next = words.split_off_first();
         let word = match next {
             Some(word) => u64::from_le_bytes(*word),
             None => last_word(rest) | LETTERS << (8 * rest.len()),
         };
+
+        // A character's first byte must be in range, and exactly one more byte must follow it.
         let high = word & HIGH_BITS;
         let leads = high & word << 1;
         let is_c3_to_df = ((word & (0x1f * ONES)) + 0x7d * ONES) & !(word << 2);
         wrong |= leads & !is_c3_to_df;
         wrong |= (high ^ leads) ^ (expected | leads << 8);
         expected = leads >> 56;
+
+        // Those characters are replaced by a plain letter, which leaves the ASCII to check.
         let others = (high >> 7) * 0xff;
         wrong |= special_bits(framing, word & !others | LETTERS & others);
+
         if next.is_none() {
             return wrong == 0;
         }
@@ -93,15 +100,21 @@ pub(super) fn characters(
                 rest.first_chunk().map_or_else(|| last_word(rest), |it| u64::from_le_bytes(*it));
             let plain = special_bits(framing, word).trailing_zeros() as usize / 8;
             let plain = plain.min(count_max - count);
-            rest = rest.get(plain..).filter(|_| plain > 0)?;
+            if plain == 0 {
+                return None;
+            }
+            rest = rest.get(plain..)?;
             count += plain;
         } else {
-            let character;
-            (character, rest) = split_character(rest)?;
-            is_kept(framing, character).then_some(())?;
+            let (character, after) = split_character(rest)?;
+            if !is_kept(framing, character) {
+                return None;
+            }
+            rest = after;
             count += 1;
         }
     }
+
     Some((text.len() - rest.len(), count))
 }
 
@@ -129,6 +142,7 @@ fn split_character(text: &[u8]) -> Option<(char, &[u8])> {
         }
         _ => return None,
     };
+
     Some((char::from_u32(number).filter(|_| number >= number_min)?, rest))
 }
 

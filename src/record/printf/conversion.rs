@@ -29,11 +29,13 @@ pub(crate) struct Conversion {
 pub(super) fn read(format: &[u8]) -> Option<(Conversion, &[u8])> {
     let flags = format.iter().take_while(|byte| matches!(byte, b'-' | b'0')).count();
     let (flags, rest) = format.split_at(flags);
+
     let (width, rest) = read_number(rest)?;
     let (precision, rest) = match rest.strip_prefix(b".") {
         Some(rest) => read_number(rest).map(|(digits, rest)| (Some(digits), rest))?,
         None => (None, rest),
     };
+
     let length = rest.iter().take_while(|byte| matches!(byte, b'h' | b'l' | b'z' | b'j')).count();
     let (length, rest) = rest.split_at(length);
     let bytes = match length {
@@ -45,9 +47,12 @@ pub(super) fn read(format: &[u8]) -> Option<(Conversion, &[u8])> {
         b"ll" | b"j" => 8,
         _unknown => return None,
     };
+
     let (letter, rest) = rest.split_first()?;
-    let (is_left, has_zeros) = (flags.contains(&b'-'), flags.contains(&b'0'));
+    let is_left = flags.contains(&b'-');
+    let has_zeros = flags.contains(&b'0');
     let conversion = Conversion { is_left, has_zeros, width, precision, bytes, letter: *letter };
+
     let is_plain = length.is_empty() && precision.is_none();
     let is_known = match letter {
         b'd' | b'i' | b'u' | b'x' | b'X' => precision.is_none(),
@@ -65,6 +70,7 @@ fn read_number(format: &[u8]) -> Option<(usize, &[u8])> {
     if digits > DIGITS_MAX {
         return None;
     }
+
     let (digits, rest) = format.split_at(digits);
     let number = digits.iter().fold(0, |number, digit| number * 10 + usize::from(digit - b'0'));
     Some((number, rest))
@@ -72,8 +78,10 @@ fn read_number(format: &[u8]) -> Option<(usize, &[u8])> {
 
 impl Conversion {
     pub(in crate::record) fn shortcut(&self, kind: Kind) -> Shortcut {
-        let (bits, fill) = (8 * self.bytes as u32, if self.has_zeros { b'0' } else { b' ' });
+        let bits = 8 * self.bytes as u32;
+        let fill = if self.has_zeros { b'0' } else { b' ' };
         let integer = |bits, radix| Shortcut::integer(bits, radix, self.width, fill);
+
         match (kind, self.letter) {
             (Kind::Text | Kind::Float, _) if self.has_zeros && self.width > 0 => Shortcut::None,
             (Kind::Text, _) => Shortcut::text(self.width, self.is_left),
@@ -97,6 +105,7 @@ impl Conversion {
     ) -> fmt::Result {
         let start = text.as_bytes().len();
         let mut has_zeros = self.has_zeros;
+
         match argument {
             Argument::Unsigned(number) => self.push_integer(text, number)?,
             Argument::Signed(number) => self.push_integer(text, number.cast_unsigned())?,
@@ -111,11 +120,14 @@ impl Conversion {
             }
             Argument::Float(number) => {
                 has_zeros = false;
-                text.push(if number.is_sign_negative() { b"-" } else { b"" });
+                if number.is_sign_negative() {
+                    text.push(b"-");
+                }
                 text.push(if number.is_nan() { b"nan" } else { b"inf" });
             }
             other => other.write_text(text)?,
         }
+
         self.pad(text, start, has_zeros);
         Ok(())
     }
@@ -125,6 +137,7 @@ impl Conversion {
     fn push_integer(&self, text: &mut Text, number: u64) -> fmt::Result {
         let unused = 64 - 8 * self.bytes as u32;
         let unsigned = number << unused >> unused;
+
         match self.letter {
             b'x' => write!(text, "{unsigned:x}"),
             b'X' => write!(text, "{unsigned:X}"),
@@ -144,8 +157,12 @@ impl Conversion {
         if missing == 0 {
             return;
         }
+
         let fill = if has_zeros && !self.is_left { b"0" } else { b" " };
-        (0..missing).for_each(|_| text.push(fill));
+        for _ in 0..missing {
+            text.push(fill);
+        }
+
         if !self.is_left {
             let padded = &mut text.as_mut_bytes()[start..];
             let sign = usize::from(has_zeros && padded.first() == Some(&b'-'));
@@ -163,7 +180,9 @@ struct DecimalPointWriter<'a> {
 impl fmt::Write for DecimalPointWriter<'_> {
     fn write_str(&mut self, piece: &str) -> fmt::Result {
         for (at, part) in piece.split('.').enumerate() {
-            self.text.push(if at > 0 { self.point } else { b"" });
+            if at > 0 {
+                self.text.push(self.point);
+            }
             self.text.push(part.as_bytes());
         }
         Ok(())

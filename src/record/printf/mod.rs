@@ -28,6 +28,7 @@ pub(super) fn write(out: &mut Writer<'_>, mut format: &[u8]) -> fmt::Result {
         }
         format = rest;
     }
+
     out.constant(format);
     Ok(())
 }

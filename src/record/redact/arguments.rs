@@ -21,6 +21,7 @@ impl SecretArguments {
         if !format.split(|byte| *byte == b'{').skip(1).any(|rest| is_secret(name_in(rest))) {
             return None;
         }
+
         let (literals, names) = parse(format);
         let secrets = (0..names.len()).filter(|at| is_secret(names[*at])).collect();
         Some(Self { literals, secrets })
@@ -29,16 +30,20 @@ impl SecretArguments {
     /// Returns a copy of the formatted message `text`, in which the value of each secret
     /// placeholder is replaced by `[REDACTED]`.
     pub(super) fn mask(&self, text: &[u8]) -> Vec<u8> {
-        let (mut masked, mut copied) = (Vec::new(), 0);
+        let mut masked = Vec::new();
+        let mut copied = 0;
         for at in &self.secrets {
             let (before, after) = self.literals.split_at(at + 1);
             let start = earliest_end(before, text).unwrap_or(0);
+            let end = latest_start(after, text).unwrap_or(text.len());
+
             if start >= copied {
                 masked.extend_from_slice(&text[copied..start]);
                 masked.extend_from_slice(REDACTED.as_bytes());
             }
-            copied = copied.max(start).max(latest_start(after, text).unwrap_or(text.len()));
+            copied = copied.max(start).max(end);
         }
+
         masked.extend_from_slice(&text[copied..]);
         masked
     }
@@ -52,7 +57,10 @@ fn name_in(placeholder: &[u8]) -> &[u8] {
 /// argument name in each placeholder, which is empty for `{}`. There is one more piece than there
 /// are names.
 fn parse(mut format: &[u8]) -> (Vec<Vec<u8>>, Vec<&[u8]>) {
-    let (mut literals, mut names, mut literal) = (Vec::new(), Vec::new(), Vec::new());
+    let mut literals = Vec::new();
+    let mut names = Vec::new();
+    let mut literal = Vec::new();
+
     loop {
         format = match format {
             [brace @ b'{', b'{', rest @ ..] | [brace @ b'}', b'}', rest @ ..] => {
@@ -76,12 +84,14 @@ fn parse(mut format: &[u8]) -> (Vec<Vec<u8>>, Vec<&[u8]>) {
     }
 }
 
+/// Returns the earliest offset at which `text` can have had all `literals`, in order.
 fn earliest_end(literals: &[Vec<u8>], text: &[u8]) -> Option<usize> {
     literals.iter().try_fold(0, |from, literal| {
         Some((from..=text.len()).find(|at| text[*at..].starts_with(literal))? + literal.len())
     })
 }
 
+/// Returns the latest offset from which `text` still has all `literals`, in order.
 fn latest_start(literals: &[Vec<u8>], text: &[u8]) -> Option<usize> {
     literals.iter().try_rfold(text.len(), |until, literal| {
         Some((0..=until).rfind(|at| text[..*at].ends_with(literal))? - literal.len())

@@ -21,10 +21,8 @@ pub fn remove_echoes(body: &mut Cow<'_, [u8]>, value: &[u8]) {
         return;
     }
 
-    let found = match FieldsBuf::unbounded().push_json_members(body) {
-        true => find_in_json(body, value),
-        false => find(text, value),
-    };
+    let is_json = FieldsBuf::unbounded().push_json_members(body);
+    let found = if is_json { find_in_json(body, value) } else { find(text, value) };
     if found.is_empty() {
         return;
     }

@@ -35,7 +35,9 @@ pub(super) fn redact<'a>(names: &Names, parent: &[u8], text: &'a [u8]) -> Cow<'a
     if !names.may_occur_in(text) {
         return text.into();
     }
-    let (mut out, mut copied) = (Vec::with_capacity(text.len()), 0);
+
+    let mut out = Vec::with_capacity(text.len());
+    let mut copied = 0;
     for Edit { value, quote } in scan(names, parent, text, 0) {
         let quote = &text[quote];
         for piece in [&text[copied..value.start], quote, REDACTED.as_bytes(), quote] {
@@ -43,19 +45,33 @@ pub(super) fn redact<'a>(names: &Names, parent: &[u8], text: &'a [u8]) -> Cow<'a
         }
         copied = value.start + without_final_colors(&text[value]).len();
     }
+
     out.extend_from_slice(&text[copied..]);
     out.into()
+}
+
+/// A bracket that the scan has seen and that is still open.
+#[derive(Clone, Copy)]
+struct Bracket {
+    byte: u8,
+    /// The length of the path that leads to it.
+    path_bytes: usize,
 }
 
 /// Scans `text` for fields whose names are in `names`, and returns the edits that redact their
 /// values, in order and without overlaps. `parent` is the dotted path of `text` itself, and `depth`
 /// the number of quoted strings that enclose it.
 fn scan(names: &Names, parent: &[u8], text: &[u8], depth: usize) -> Vec<Edit> {
-    let (mut edits, mut path, mut at) = (Vec::new(), parent.to_vec(), 0);
-    // Each open bracket, with the length of the path that leads to it.
-    let mut brackets: Vec<(u8, usize)> = Vec::new();
+    let mut edits = Vec::new();
+    let mut path = parent.to_vec();
+    let mut brackets: Vec<Bracket> = Vec::new();
+    let outside = Bracket { byte: 0, path_bytes: parent.len() };
+
+    let mut at = 0;
     while let Some(&byte) = text.get(at) {
-        let (bracket, base) = brackets.last().copied().unwrap_or((0, parent.len()));
+        let Bracket { byte: bracket, path_bytes: base } = *brackets.last().unwrap_or(&outside);
+
+        // Only a quoted string or a word can be a name.
         let start = at;
         let closing_quote = string_end(text, at);
         at += 1;
@@ -67,8 +83,11 @@ fn scan(names: &Names, parent: &[u8], text: &[u8], depth: usize) -> Vec<Edit> {
             start..at
         } else {
             match byte {
-                b'{' | b'[' | b'(' => brackets.push((byte, path.len())),
-                b'}' | b']' | b')' => path.truncate(brackets.pop().map_or(base, |it| it.1)),
+                b'{' | b'[' | b'(' => brackets.push(Bracket { byte, path_bytes: path.len() }),
+                b'}' | b']' | b')' => {
+                    brackets.pop();
+                    path.truncate(base);
+                }
                 // In a truncated string, the letter of `\n` is not part of the next word.
                 b'\\' if matches!(text.get(at), Some(b'n' | b'r' | b't')) => at += 1,
                 0x1b => at = at.max(after_colors(text, start)),
@@ -76,11 +95,13 @@ fn scan(names: &Names, parent: &[u8], text: &[u8], depth: usize) -> Vec<Edit> {
             }
             continue;
         };
-        let context = base.saturating_sub(PATH_BYTES_MAX);
+
         if closing_quote.is_some() {
             let path = &path[path.len().saturating_sub(PATH_BYTES_MAX)..];
             edits.extend(scan_string(names, path, text, token.clone(), depth));
         }
+
+        // It is a name if a separator and a value follow.
         let escapes_end = skip(text, token.end, |byte| byte == b'\\');
         let is_quoted = text.get(escapes_end).copied().is_some_and(is_quote);
         let quote = token.end..if is_quoted { escapes_end + 1 } else { token.end };
@@ -96,19 +117,23 @@ fn scan(names: &Names, parent: &[u8], text: &[u8], depth: usize) -> Vec<Edit> {
         let Some(value) = value.filter(|at| !is_empty_column(before, &text[*at..])) else {
             continue;
         };
+
         path.truncate(base);
         path.push(b'.');
         unescape(&text[token], |byte, _| path.push(byte));
-        if names.contains(&path[context..]) {
+        if names.contains(&path[base.saturating_sub(PATH_BYTES_MAX)..]) {
             if text.get(quote.end) == Some(&b']') {
                 brackets.pop();
             }
-            let edit;
-            (edit, at) = value_at(text, value, quote, !brackets.is_empty());
-            edits.extend((!edit.value.is_empty()).then_some(edit));
+            let (edit, end) = value_at(text, value, quote, !brackets.is_empty());
+            if !edit.value.is_empty() {
+                edits.push(edit);
+            }
+            at = end;
             path.truncate(base);
         }
     }
+
     edits
 }
 
@@ -127,6 +152,7 @@ fn scan_string(
     if depth == QUOTING_DEPTH_MAX {
         return vec![Edit { value: contents, quote: 0..0 }];
     }
+
     let string = Unescaped::new(text, contents);
     let locate = |range| string.locate(range);
     let edits = scan(names, path, &string.bytes, depth + 1).into_iter();
@@ -165,10 +191,13 @@ fn unescape(text: &[u8], mut emit: impl FnMut(u8, usize)) {
         if let [b'\\', b'u', digits @ ..] = &text[at..]
             && let Some(character) = code_point(digits)
         {
-            character.encode_utf8(&mut [0; 4]).bytes().for_each(|byte| emit(byte, at));
+            for byte in character.encode_utf8(&mut [0; 4]).bytes() {
+                emit(byte, at);
+            }
             at += 6;
             continue;
         }
+
         let (byte, length) = match &text[at..] {
             [b'\\', b'n' | b'r', ..] => (b'\n', 2),
             [b'\\', b't', ..] => (b'\t', 2),
@@ -191,6 +220,7 @@ fn value_start(text: &[u8], at: usize, accepts_colon: bool) -> Option<usize> {
     let after_space = |at| skip(text, at, |byte| byte.is_ascii_whitespace());
     let at = after_colors(text, at);
     let separator = after_space(at);
+
     match text[separator..] {
         [b':', ref rest @ ..] if accepts_colon || starts_with_scheme(rest) => {
             Some(after_space(separator + 1))
@@ -245,12 +275,15 @@ fn value_at(text: &[u8], start: usize, quote: Range<usize>, is_nested: bool) -> 
         let end = closing(start);
         return (Edit { value: start + 1..end, quote: 0..0 }, end + 1);
     }
+
     // An adapter has masked this value, so a separator after it belongs to the formatter's pattern.
     if let Some([b' ' | b',' | b';' | b'|', ..]) = text[start..].strip_prefix(REDACTED.as_bytes()) {
         let end = start + REDACTED.len();
         return (Edit { value: start..end, quote }, end);
     }
-    let (mut end, mut depth) = (start + cut_marker_bytes(&text[start..]), 0_usize);
+
+    let mut end = start + cut_marker_bytes(&text[start..]);
+    let mut depth = 0_usize;
     while let Some(&byte) = text.get(end) {
         match byte {
             0x1b => end = end.max(after_colors(text, end).saturating_sub(1)),
@@ -267,6 +300,7 @@ fn value_at(text: &[u8], start: usize, quote: Range<usize>, is_nested: bool) -> 
         }
         end += 1;
     }
+
     let end = start + text[start..end.min(text.len())].trim_ascii_end().len();
     (Edit { value: start..end, quote }, end)
 }
@@ -299,6 +333,7 @@ fn cut_marker_bytes(value: &[u8]) -> usize {
     if !value.starts_with(b"[R") {
         return 0;
     }
+
     let length = skip(value, 1, |byte| byte.is_ascii_alphanumeric());
     let is_cut = REDACTED.as_bytes().starts_with(&value[..length])
         && !value.starts_with(REDACTED.as_bytes());
@@ -312,6 +347,7 @@ fn string_end(text: &[u8], at: usize) -> Option<usize> {
     if !is_quote(text[at]) || is_attached {
         return None;
     }
+
     closing_quote(text, at).filter(|end| {
         text.get(end + 1).is_none_or(|next| next.is_ascii_whitespace() || b",:=}])".contains(next))
     })

@@ -3,9 +3,9 @@
 //! This covers attributes, fields nested in a value or message (`fields`), and named format
 //! arguments (`arguments`).
 //!
-//! Names match whole dot-separated segments, ignoring ASCII case. A redacted attribute's value of
-//! at least four bytes is also replaced in the message, its template and an exception (`echoes`),
-//! as for loguru's `info("{password}", password=x)`.
+//! Names match whole dot-separated segments, ignoring ASCII case. A redacted attribute's value,
+//! unless it is very short, is also replaced in the message, its template and an exception
+//! (`echoes`), as for loguru's `info("{password}", password=x)`.
 //!
 //! A formatter can print a field in any form, so adapters mask listed fields before it runs. They
 //! ask [`Names::contains`] which those are.
@@ -64,24 +64,29 @@ impl Names {
     /// `redact` option must match whole parts of the path, ignoring ASCII case. For example, `card`
     /// and `user.card` match `user.card.number`, but `car` does not.
     pub fn contains(&self, path: &[u8]) -> bool {
-        (0..path.len()).filter(|at| *at == 0 || path[at - 1] == b'.').any(|at| {
+        let starts_with_name = |rest: &[u8]| {
             self.0.iter().any(|name| {
-                path[at..].split_at_checked(name.len()).is_some_and(|(start, rest)| {
-                    start.eq_ignore_ascii_case(name.as_bytes()) && matches!(rest, [] | [b'.', ..])
+                rest.split_at_checked(name.len()).is_some_and(|(start, after)| {
+                    start.eq_ignore_ascii_case(name.as_bytes()) && matches!(after, [] | [b'.', ..])
                 })
             })
-        })
+        };
+
+        let mut segment_starts = (0..path.len()).filter(|at| *at == 0 || path[at - 1] == b'.');
+        segment_starts.any(|at| starts_with_name(&path[at..]))
     }
 
     /// Returns whether `path` must be redacted, or is the parent in a name such as `card.number`.
     pub fn contains_part_of(&self, path: &[u8]) -> bool {
+        if self.contains(path) {
+            return true;
+        }
+
         let mut suffixes =
             self.0.iter().flat_map(|name| name.match_indices('.').map(|(at, _)| &name[at..]));
-        self.contains(path)
-            || suffixes.any(|suffix| {
-                self.contains(&[path, suffix.as_bytes()].concat())
-                    && !self.contains(suffix.as_bytes())
-            })
+        suffixes.any(|suffix| {
+            self.contains(&[path, suffix.as_bytes()].concat()) && !self.contains(suffix.as_bytes())
+        })
     }
 
     /// Returns a redacted copy of a record's attributes and message. `context` has the record's
@@ -111,6 +116,8 @@ impl Names {
         let Cow::Owned(masked) = fields::redact(self, b"", template) else {
             return template.into();
         };
+
+        // The range of the template that redaction has changed.
         let start = template.iter().zip(&masked).take_while(|(old, new)| old == new).count();
         let from_end = template[start..].iter().rev().zip(masked.iter().rev());
         let end = template.len() - from_end.take_while(|(old, new)| old == new).count();
@@ -120,10 +127,16 @@ impl Names {
     /// A cheap check before `text` is scanned for fields to redact. Returns `false` if it cannot
     /// contain one, which holds for most text, and `true` if it may.
     fn may_occur_in(&self, text: &[u8]) -> bool {
-        text.iter().any(|byte| matches!(byte, b':' | b'=' | b'('))
-            && self.0.iter().filter_map(|name| name.rsplit('.').next()).chain(["\\u"]).any(|word| {
-                text.windows(word.len().max(1)).any(|it| it.eq_ignore_ascii_case(word.as_bytes()))
-            })
+        let has_separator = text.iter().any(|byte| matches!(byte, b':' | b'=' | b'('));
+        if !has_separator {
+            return false;
+        }
+
+        // A Unicode escape could spell any name.
+        let mut words = self.0.iter().filter_map(|name| name.rsplit('.').next()).chain(["\\u"]);
+        words.any(|word| {
+            text.windows(word.len().max(1)).any(|it| it.eq_ignore_ascii_case(word.as_bytes()))
+        })
     }
 }
 
@@ -152,6 +165,7 @@ impl Redactor {
     /// Redacts the attributes and message of `record`. `context` must hold all of its inherited
     /// attributes, even those that another attribute with the same name overrides, because their
     /// values may still appear in the message.
+    // Not inlined, so that reading a record without `redact` does not pay for it.
     #[inline(never)]
     pub(super) fn apply<'a>(
         &'a mut self,
@@ -161,6 +175,7 @@ impl Redactor {
         let masked =
             record.format.and_then(|format| self.names.mask_arguments(format, record.body));
         self.fill(record.fields(), context, masked.as_deref().unwrap_or(record.body));
+
         let mut format = record.format;
         if let Some(template) = format
             && let Cow::Owned(masked) = self.redact_template(template, record.body)
@@ -168,6 +183,7 @@ impl Redactor {
             self.format = masked;
             format = Some(&self.format);
         }
+
         let attributes = self.attributes.fields().as_bytes();
         RecordView { attributes, body: &self.body, format, ..record }
     }
@@ -179,6 +195,7 @@ impl Redactor {
 
         let body = self.redact_text(message);
         self.attributes.clear();
+
         // Each exception attribute is searched only once, so that repeated names cannot multiply
         // the work.
         let mut exception = [Some(&b"exception.message"[..]), Some(b"exception.stacktrace")];
@@ -213,6 +230,7 @@ impl Redactor {
                 self.copy(name, name, value);
             }
         }
+
         self.body.clear();
         self.body.extend_from_slice(&body);
     }
@@ -228,9 +246,11 @@ impl Redactor {
             let order = Utf16::of(line)?;
             Some(order.encode(&redact(order.decode(line).as_bytes())?))
         };
+
         if let Some(redacted) = redact(line).or_else(in_utf16) {
             return Some(redacted.into());
         }
+
         // The formatter may have masked the secret, or not shown the message.
         let is_legible = !line.contains(&0) && str::from_utf8(line).is_ok();
         (is_legible || !has_secret).then_some(line.into())
@@ -294,15 +314,14 @@ impl Redactor {
                 if !self.attributes.open(name, value.kind(), 0) {
                     return;
                 }
+
                 let parent = &path[path.len().saturating_sub(fields::PATH_BYTES_MAX)..];
                 let key = pair_key(members);
                 for (at, (name, member)) in members.enumerate() {
-                    let path: Cow<'_, _> = match value.kind() {
-                        Kind::Map => [parent, name].join(&b'.').into(),
-                        _ => key
-                            .filter(|key| at == 1 && self.names.contains(key))
-                            .unwrap_or(parent)
-                            .into(),
+                    let path: Cow<'_, _> = match (value.kind(), key) {
+                        (Kind::Map, _) => [parent, name].join(&b'.').into(),
+                        (_, Some(key)) if at == 1 && self.names.contains(key) => key.into(),
+                        _ => parent.into(),
                     };
                     if self.names.contains(&path) {
                         self.attributes.push(name, Value::String(REDACTED.as_bytes()));
@@ -325,6 +344,7 @@ fn is_placeholder(text: &[u8], message: &[u8]) -> bool {
         [b'%', _] => &[],
         _ => return false,
     };
+
     inside.len() <= PLACEHOLDER_BYTES_MAX
         && inside.iter().all(|byte| byte.is_ascii_alphanumeric() || b"_.:?".contains(byte))
         && !message.windows(text.len()).any(|window| window == text)

@@ -21,12 +21,14 @@ impl Screen {
     pub(crate) fn new(list: &str) -> Self {
         let mut screen =
             Self { words: Vec::new(), starts: Box::new([false; _]), is_reliable: true };
+
         let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"_-".contains(&byte);
         for name in Names::new(list).0 {
             let word = name.rsplit('.').next().unwrap_or_default();
             screen.is_reliable &= !word.is_empty() && word.bytes().all(is_plain);
             screen.add(word.as_bytes());
         }
+
         screen.add(b"\\u");
         screen
     }
@@ -40,6 +42,10 @@ impl Screen {
 
     /// Returns `false` if `text` gives redaction no reason to change a record.
     pub(crate) fn may_match(&self, text: &[u8]) -> bool {
+        if !self.is_reliable {
+            return true;
+        }
+
         let starts_word = |rest: &[u8]| {
             let is_start = |word: &Vec<u8>| {
                 rest.get(..word.len()).is_some_and(|start| start.eq_ignore_ascii_case(word))
@@ -47,7 +53,6 @@ impl Screen {
             self.words.iter().any(is_start)
         };
         let mut bytes = text.iter().enumerate();
-        !self.is_reliable
-            || bytes.any(|(at, byte)| self.starts[usize::from(*byte)] && starts_word(&text[at..]))
+        bytes.any(|(at, byte)| self.starts[usize::from(*byte)] && starts_word(&text[at..]))
     }
 }

@@ -41,8 +41,10 @@ pub(crate) fn insert(site_hash: u64, tag: SiteTag) {
     for entry in probes(key) {
         // Relaxed: an entry is self-contained, and the table of tags publishes its own content.
         let outcome = entry.compare_exchange(0, word, Ordering::Relaxed, Ordering::Relaxed);
-        if outcome.err().is_none_or(|other| other & !TAG_BITS == key) {
-            return;
+        match outcome {
+            Ok(_) => return,
+            Err(other) if other & !TAG_BITS == key => return,
+            Err(_) => {}
         }
     }
 }

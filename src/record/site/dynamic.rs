@@ -45,11 +45,18 @@ impl DynamicSites {
     ) -> Option<SiteId> {
         let key = mix(line.into(), format.as_ptr().addr() as u64);
         let entry = &self.cache[key as usize % CACHE_ENTRIES];
+
         // Relaxed: `SiteId::encoded` acquires the descriptor, or finds none.
         let cached = SiteId::from_bits(entry.load(Ordering::Relaxed));
-        cached.filter(|id| is_match(*id)).or_else(|| {
-            // Relaxed: as above.
-            register().inspect(|id| entry.store(id.to_bits(), Ordering::Relaxed))
-        })
+        if let Some(id) = cached
+            && is_match(id)
+        {
+            return Some(id);
+        }
+
+        let id = register()?;
+        // Relaxed: as above.
+        entry.store(id.to_bits(), Ordering::Relaxed);
+        Some(id)
     }
 }

@@ -42,6 +42,7 @@ pub(crate) fn visit_attributes(
     visit: &mut dyn FnMut(&[u8], Value<'_>),
 ) {
     let Some(mut encoded) = id.encoded().and_then(site::Encoded::parse) else { return };
+
     let declared = std::iter::from_fn(|| encoded.next_value());
     for (at, ((kind, name), word)) in declared.zip(values.words()).enumerate() {
         if kind == Kind::Text as u8 {
@@ -118,12 +119,14 @@ impl<'a> Label<'a> {
         let Some(mut encoded) = id.encoded().and_then(site::Encoded::parse) else {
             return Self::default();
         };
+
         let mut origin = Origin { logger: b"", module: b"", file: encoded.location.file };
         for (at, (kind, name)) in std::iter::from_fn(|| encoded.next_value()).enumerate() {
             if kind == Kind::Text as u8 && name == LOGGER_NAME.as_bytes() {
                 origin.logger = text_at(at).unwrap_or_default();
             }
         }
+
         if encoded.dialect != COMPOSED_DIALECT {
             return Self::of_registered(id.index(), origin, &encoded).or_any_message();
         }
@@ -147,6 +150,7 @@ impl<'a> Label<'a> {
         label
     }
 
+    // Not inlined, so that the instances of the generic `of_attributes` share one copy.
     #[inline(never)]
     fn add_attribute(&mut self, name: &[u8], value: Value<'a>) {
         match (name, value) {
@@ -202,9 +206,10 @@ impl<'a> Label<'a> {
     /// and otherwise the logger name and format string. The location is preferred because a call
     /// site can build its format string at run time.
     pub(crate) fn site_hash(&self) -> u64 {
-        match self.has_location() {
-            true => hash(self.line.into(), self.origin.file),
-            false => hash(hash(0, self.name()), self.template),
+        if self.has_location() {
+            hash(self.line.into(), self.origin.file)
+        } else {
+            hash(hash(0, self.name()), self.template)
         }
     }
 }
@@ -225,6 +230,8 @@ impl Label<'static> {
         if encoded.dialect == TEXT_DIALECT {
             return None;
         }
+
+        // The module follows the values.
         while encoded.next_value().is_some() {}
         let module = site::take_string(&mut encoded.rest).unwrap_or_default();
         let origin = Origin { logger: b"", module, file: encoded.location.file };
@@ -240,6 +247,7 @@ pub(crate) fn mix(seed: u64, word: u64) -> u64 {
 }
 
 /// Mixes `bytes` into a hash.
+// Not inlined, so that its loop is not repeated in each log call that needs a hash.
 #[inline(never)]
 pub(crate) fn hash(seed: u64, bytes: &[u8]) -> u64 {
     let words = bytes.as_chunks().0.iter().map(|word| u64::from_le_bytes(*word));

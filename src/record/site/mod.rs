@@ -1,7 +1,12 @@
 //! Call-site descriptors: the constant part of a log call, stored once instead of in each record.
 //!
-//! A descriptor is registered in a process-wide table. Before its first record in an arena, it is
-//! copied to the same offset of the arena's table, where recovery finds it.
+//! A call site registers its format, location, names and types once, in a lock-free, process-wide
+//! table of [`TABLE_BYTES_MAX`]. A call then writes an ID and raw values, and the batcher formats
+//! them.
+//!
+//! A descriptor lies at offset [`UNIT_BYTES`] × its index. Before its first record in an arena, it
+//! is copied to the same offset of the arena's table, so that the records survive `dlclose` and
+//! another program can recover them.
 //!
 //! ```text
 //! 0   8  `SiteId`; its index is 0 in the process-wide table
@@ -10,20 +15,13 @@
 //!        then, for a Rust call site, its module
 //! ```
 //!
-//! A call site registers its format, location, names and types once, in a lock-free, process-wide
-//! table of 1 MiB. Each arena copies the table as far as its records need it, so they survive
-//! `dlclose` and another program can recover them. A call writes an ID and raw values, and the
-//! batcher formats them.
-//!
 //! The caller builds the same record itself for dynamic names, unsupported arguments or specifiers,
-//! a full table (1/32 of the arena), or a record that could expand beyond `record.bytes_max`.
-//! Formats without a call site (`logdrive_logf`) may be built at run time, so they get only 64 KiB
-//! of the table.
+//! a full table in the arena, or a record that could expand beyond `record.bytes_max`. Formats
+//! without a call site (`logdrive_logf`) may be built at run time, so they get only a share of the
+//! table (`dynamic`).
 //!
 //! Reports show a descriptor's format only if it comes from a Rust macro, or was in a read-only
 //! segment when it was registered. Any other template only tells sites apart for the rate limit.
-//!
-//! A descriptor lies at offset 32 × its index in the table.
 
 pub(crate) mod captions;
 pub(crate) mod composed;
@@ -177,6 +175,8 @@ impl<'a> Descriptor<'a> {
     #[inline]
     fn is_registered_as(&self, id: SiteId, kinds: &[Kind]) -> bool {
         let Some(encoded) = id.encoded().and_then(Encoded::parse) else { return false };
+
+        // Each value is its kind and the length of an empty name.
         let (values, _) = encoded.rest.as_chunks();
         (encoded.dialect, encoded.flags) == (self.dialect as u8, self.flags)
             && encoded.values == kinds.len()
@@ -210,14 +210,17 @@ impl<'a> Descriptor<'a> {
         if !self.is_valid(kinds.len()) || !self.is_deferrable() {
             return None;
         }
+
         let shape = SiteId::without_index(self.dialect, kinds, self.arguments);
         let mut rest = &mut *buffer;
         self.encode(shape, self.dialect as u8, kinds, &mut rest).ok()?;
         if !module.is_empty() {
             write_string(&mut rest, module).ok()?;
         }
+
         let unused = rest.len();
-        SiteId::from_bits(shape | u64::from(intern(&buffer[..buffer.len() - unused])?))
+        let index = intern(&buffer[..buffer.len() - unused])?;
+        SiteId::from_bits(shape | u64::from(index))
     }
 
     /// Returns whether the descriptor is valid for a log call. `values` is the call's total number
@@ -247,9 +250,11 @@ impl<'a> Descriptor<'a> {
         out.write_all(&shape.to_le_bytes())?;
         out.write_all(&[dialect, self.flags, self.arguments as u8])?;
         out.write_all(&self.location.line.to_le_bytes())?;
+
         for text in [self.format, self.location.file, self.location.function] {
             write_string(out, text)?;
         }
+
         for (kind, name) in kinds.iter().zip(self.names) {
             out.write_all(&[*kind as u8])?;
             write_string(out, name.as_bytes())?;
@@ -319,8 +324,9 @@ impl<'a> Descriptor<'a> {
     pub(crate) fn attributes(&self, sends_types: bool) -> impl Iterator<Item = (usize, &'a str)> {
         let (arguments, attributes) = self.names.split_at(self.arguments);
         self.names.iter().copied().enumerate().filter(move |(at, name)| {
+            let is_attribute = *at >= arguments.len();
             let is_taken = || arguments[..*at].contains(name) || attributes.contains(name);
-            *at >= arguments.len() || (sends_types && !name.is_empty() && !is_taken())
+            is_attribute || (sends_types && !name.is_empty() && !is_taken())
         })
     }
 }
@@ -359,8 +365,10 @@ impl<'a> Encoded<'a> {
         let (id, rest) = bytes.split_first_chunk()?;
         let values = SiteId::from_bits(u64::from_le_bytes(*id))?.count();
         let (&[dialect, flags, arguments, line @ ..], mut rest) = rest.split_first_chunk::<7>()?;
+
         let format = take_string(&mut rest)?;
-        let (file, function) = (take_string(&mut rest)?, take_string(&mut rest)?);
+        let file = take_string(&mut rest)?;
+        let function = take_string(&mut rest)?;
         let location = Location { file, line: u32::from_le_bytes(line), function };
         Some(Self { dialect, flags, arguments, format, location, values, rest })
     }
@@ -370,7 +378,9 @@ impl<'a> Encoded<'a> {
     /// truncated.
     fn next_value(&mut self) -> Option<(u8, &'a [u8])> {
         self.values = self.values.checked_sub(1)?;
-        Some((*self.rest.split_off_first()?, take_string(&mut self.rest)?))
+        let kind = *self.rest.split_off_first()?;
+        let name = take_string(&mut self.rest)?;
+        Some((kind, name))
     }
 }
 
@@ -382,11 +392,15 @@ pub(crate) fn decode<T>(
 ) -> Option<T> {
     let mut encoded = Encoded::parse(&bytes[..bytes.len().min(DESCRIPTOR_BYTES_MAX)])?;
     let Encoded { dialect, flags, arguments, format, location, values: count, .. } = encoded;
-    let (mut kinds, mut names) = ([Kind::Null; VALUES_MAX], [""; VALUES_MAX]);
+
+    let mut kinds = [Kind::Null; VALUES_MAX];
+    let mut names = [""; VALUES_MAX];
     for (kind, name) in kinds.get_mut(..count)?.iter_mut().zip(&mut names) {
         let (number, text) = encoded.next_value()?;
-        (*kind, *name) = (Kind::from_number(number)?, str::from_utf8(text).ok()?);
+        *kind = Kind::from_number(number)?;
+        *name = str::from_utf8(text).ok()?;
     }
+
     let descriptor = Descriptor {
         dialect: *Dialect::ALL.get(usize::from(dialect))?,
         format,
@@ -395,8 +409,11 @@ pub(crate) fn decode<T>(
         location,
         flags,
     };
-    (descriptor.is_valid(count) && descriptor.is_deferrable())
-        .then(|| then(&descriptor, &kinds[..count]))
+    if !descriptor.is_valid(count) || !descriptor.is_deferrable() {
+        return None;
+    }
+
+    Some(then(&descriptor, &kinds[..count]))
 }
 
 /// Returns an upper bound on the size after formatting of a statement that takes `bytes` in the

@@ -20,6 +20,7 @@ impl<'a> PackedBody<'a> {
     pub(crate) fn new(id: SiteId, packed: &'a [u8], time: u64) -> Option<Self> {
         let (words, texts) = packed.split_at_checked(id.count() * WORD_BYTES)?;
         let words = words.as_chunks().0;
+
         let mut unclaimed = texts.len() as u64;
         for at in id.variable() {
             unclaimed = unclaimed.checked_sub(u64::from_le_bytes(*words.get(at)?))?;
@@ -32,9 +33,11 @@ impl<'a> PackedBody<'a> {
         let room = room.get_mut(..self.id.count())?;
         let (words, mut texts) = self.packed.split_at_checked(room.len() * WORD_BYTES)?;
         let words = words.as_chunks().0;
+
         for (place, word) in room.iter_mut().zip(words) {
             *place = Raw::Word(u64::from_le_bytes(*word));
         }
+
         for at in self.id.variable() {
             let length = usize::try_from(u64::from_le_bytes(*words.get(at)?)).ok()?;
             *room.get_mut(at)? = Raw::Bytes(texts.split_off(..length)?);

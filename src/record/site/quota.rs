@@ -19,12 +19,14 @@ impl Quota {
     /// Returns the index of the entry `bytes` in the process-wide table, adding it if it is new.
     /// Returns `None` if the table or this quota is full.
     pub(super) fn intern(&self, bytes: &[u8]) -> Option<u16> {
-        REGISTERED.find(bytes).or_else(|| {
-            let size = bytes.len().next_multiple_of(UNIT_BYTES);
-            let add = |used: usize| Some(used + size).filter(|sum| *sum <= self.bytes_max);
-            // Relaxed: a counter that publishes nothing.
-            self.used_bytes.fetch_update(Ordering::Relaxed, Ordering::Relaxed, add).ok()?;
-            REGISTERED.intern(bytes)
-        })
+        if let Some(index) = REGISTERED.find(bytes) {
+            return Some(index);
+        }
+
+        let size = bytes.len().next_multiple_of(UNIT_BYTES);
+        let add = |used: usize| Some(used + size).filter(|sum| *sum <= self.bytes_max);
+        // Relaxed: a counter that publishes nothing.
+        self.used_bytes.fetch_update(Ordering::Relaxed, Ordering::Relaxed, add).ok()?;
+        REGISTERED.intern(bytes)
     }
 }

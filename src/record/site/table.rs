@@ -76,6 +76,7 @@ impl Decoded {
     fn of_program(program: &Program<'_>) -> Option<Self> {
         let samples = samples(program.kinds())?;
         let parse = |parts: Parts<'_>| Message::parse(&samples, |out| parts.write(out));
+
         let mut attributes = Vec::new();
         for (name, parts) in program.attributes() {
             let source = match parts.single_value() {
@@ -84,6 +85,7 @@ impl Decoded {
             };
             attributes.push((source, name.to_owned()));
         }
+
         Some(Self {
             message: parse(program.message)?,
             template: program.template.map(<[u8]>::to_vec),
@@ -116,9 +118,12 @@ impl Table {
         text: &'a mut Text,
     ) -> Option<RecordView<'a>> {
         let (&[low, high, _, count], rest) = record.body.split_first_chunk::<HEAD_BYTES>()?;
-        let (index, count) = (u16::from_le_bytes([low, high]), usize::from(count));
+        let index = u16::from_le_bytes([low, high]);
+        let count = usize::from(count);
+        // The result of `get` would borrow the whole table, whose buffer is needed below.
         self.get(index)?;
         let site = self.decoded[usize::from(index)].as_deref()?;
+
         let (words, mut rest) = rest.split_at_checked(count * WORD_BYTES)?;
         let mut values = [Argument::Null; VALUES_MAX];
         for ((value, kind), word) in values.iter_mut().zip(&site.kinds).zip(words.as_chunks().0) {
@@ -128,6 +133,7 @@ impl Table {
         if count != site.kinds.len() || !rest.is_empty() {
             return None;
         }
+
         let mut attributes = site.location.as_slice();
         if !site.attributes.is_empty() {
             self.fields.clear();
@@ -145,6 +151,7 @@ impl Table {
             }
             attributes = self.fields.fields().as_bytes();
         }
+
         site.message.write(text, &values)?;
         let format = site.template.as_deref();
         Some(RecordView { attributes, body: text.as_bytes(), format, ..record })
@@ -166,10 +173,12 @@ impl Table {
         if site.kinds.iter().any(|kind| matches!(kind, Kind::Array | Kind::Map)) {
             return None;
         }
+
         let mut outline = Outline::of_message(&site.message, &site.kinds);
         for (name, value) in Fields(&site.location) {
             outline.push(name, value, None)?;
         }
+
         for (source, name) in &site.attributes {
             let at = match source {
                 Source::Value(at) => at,
@@ -179,12 +188,15 @@ impl Table {
                     continue;
                 }
             };
-            let (kind, mut field) = (site.kinds[*at], FieldsBuf::default());
+
+            let kind = site.kinds[*at];
+            let mut field = FieldsBuf::default();
             sample(kind)?.write_field(name, sends_types, site.flags, &mut field);
             let is_c_text = is_c_text(sends_types, site.flags);
             let (name, value) = field.fields().next()?;
             outline.push(name, value, Some(Variable { at: *at as u8, kind, is_c_text }))?;
         }
+
         Some((outline, site.template.as_deref()))
     }
 
@@ -222,6 +234,7 @@ impl Table {
             self.decoded.clear();
             self.composed_bytes = 0;
         }
+
         let entries = Entries(self.stored.as_deref());
         let bytes = entries.get(index)?;
         let decoded = match Program::parse(bytes, entries) {
@@ -235,6 +248,7 @@ impl Table {
                 Decoded::of_descriptor(descriptor, kinds, self.sends_types, self.fields.fields())
             })??,
         };
+
         let at = usize::from(index);
         self.decoded.resize_with(self.decoded.len().max(at + 1), || None);
         self.decoded[at] = Some(Box::new(decoded));

@@ -63,6 +63,7 @@ impl<'a> Call<'a> {
         if u32::from_le_bytes([a, b, c, d]) != 0 {
             return None;
         }
+
         let (index, words, bytes) = split_body(body)?;
         Some(Self {
             severity: Severity::from_number(severity)?,
@@ -78,10 +79,15 @@ impl<'a> Call<'a> {
     }
 
     /// Parses a statement that has a key, a context, an event time or a tag.
+    // Not inlined, so that the path of `parse_plain` stays small.
     #[inline(never)]
     fn parse_parts(record: &'a [u8]) -> Option<Self> {
-        let (view, _, context) = RecordView::split(record).ok()?;
-        let (index, words, bytes) = split_body(view.body).filter(|_| !view.has_attributes())?;
+        let record::Unformatted { view, context, .. } = RecordView::split(record).ok()?;
+        let (index, words, bytes) = split_body(view.body)?;
+        if view.has_attributes() {
+            return None;
+        }
+
         let RecordView { severity, stream, key, .. } = view;
         let site = Tag::of_record(record).site();
         Some(Self { severity, stream, time: view.time(), key, context, index, site, words, bytes })
@@ -173,29 +179,34 @@ pub(crate) fn encode_record(
     id: SiteId,
     values: impl Values,
 ) -> Option<usize> {
-    let (room, count) = (out.len(), values.words().len());
+    let room = out.len();
+    let count = values.words().len();
     if count != id.count() {
         return None;
     }
+
     let fixed_bytes = record::HEAD_BYTES + HEAD_BYTES + count * WORD_BYTES;
     let (fixed, mut rest) = out.split_at_mut_checked(fixed_bytes)?;
+
     let (heads, body) = fixed.split_first_chunk_mut::<{ record::HEAD_BYTES }>()?;
     let first = severity as u64 | u64::from(record_head(stream));
     heads[..8].copy_from_slice(&first.to_le_bytes());
     heads[8..].copy_from_slice(&ticks.to_le_bytes());
     let (site_head, words) = body.split_first_chunk_mut()?;
     *site_head = head(id);
+
     let (words, _) = words.as_chunks_mut();
     let variable = id.to_bits() >> SiteId::VARIABLE_SHIFT;
     for (at, word) in values.words().enumerate() {
         *words.get_mut(at)? = word.to_le_bytes();
         if variable >> at & 1 != 0 {
-            let place;
             let bytes = values.bytes(at)?;
-            (place, rest) = rest.split_at_mut_checked(bytes.len())?;
+            let (place, after) = rest.split_at_mut_checked(bytes.len())?;
+            rest = after;
             copy(place, bytes);
         }
     }
+
     Some(room - rest.len())
 }
 
@@ -213,6 +224,7 @@ fn copy(to: &mut [u8], from: &[u8]) {
             *to = *from;
         }
     }
+
     if from.len() > 32 {
         // Keeps the register spills around the call off the other paths.
         backport::cold_path();
@@ -253,6 +265,7 @@ impl<V: Values> SiteBody<V> {
             let sum = variable_bytes as usize + values.bytes(at)?.len();
             variable_bytes = u32::try_from(sum).ok()?;
         }
+
         (values.words().len() == id.count()).then_some(Self {
             id,
             values,

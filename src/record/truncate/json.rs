@@ -22,6 +22,7 @@ enum Token<'a> {
 /// Returns `text` in at most `bytes_max` bytes, or `None` unless it is a JSON object or array.
 pub(super) fn shorten(text: &[u8], bytes_max: usize, keeps_end: bool) -> Option<Vec<u8>> {
     let is_whole = check(text)?;
+
     // Only long strings matter, which bounds the memory and the search.
     let long = Vec::from_iter(tokens(text).filter_map(|token| match token {
         Token::String(string) if string.len() > VALUE_BYTES_MIN => Some(string.len()),
@@ -30,6 +31,7 @@ pub(super) fn shorten(text: &[u8], bytes_max: usize, keeps_end: bool) -> Option<
     let room = bytes_max.saturating_sub(if is_whole { 0 } else { DEPTH_MAX + 2 * MARKER.len() });
     let saved = |limit| long.iter().map(|bytes| bytes.saturating_sub(limit)).sum::<usize>();
     let limit = largest_limit(room, |limit| text.len() - saved(limit) <= room);
+
     let mut out = Vec::new();
     for token in tokens(text) {
         match token {
@@ -37,6 +39,7 @@ pub(super) fn shorten(text: &[u8], bytes_max: usize, keeps_end: bool) -> Option<
             Token::Byte(byte) => out.push(byte),
         }
     }
+
     if is_whole && out.len() <= bytes_max { Some(out) } else { first_members(&out, bytes_max) }
 }
 
@@ -47,6 +50,7 @@ fn tokens(mut rest: &[u8]) -> impl Iterator<Item = Token<'_>> {
             rest = after;
             return Some(Token::Byte(byte));
         }
+
         let mut end = 0;
         while after.get(end).is_some_and(|byte| *byte != b'"') {
             end += if after[end] == b'\\' { 2 } else { 1 };
@@ -64,7 +68,9 @@ fn check(text: &[u8]) -> Option<bool> {
     if !is_object && !is_array {
         return None;
     }
-    let (mut depth, mut is_whole) = (0, false);
+
+    let mut depth = 0;
+    let mut is_whole = false;
     for token in tokens(start) {
         match token {
             Token::Byte(byte) if byte.is_ascii_whitespace() => {}
@@ -92,6 +98,7 @@ fn append_string(out: &mut Vec<u8>, string: &[u8], limit: usize, keeps_end: bool
         let tail_bytes = if keeps_end { room / 4 } else { 0 };
         let head = boundaries(string).take_while(|at| *at <= room - tail_bytes).last();
         let tail = boundaries(string).find(|at| *at >= string.len() - tail_bytes);
+
         out.extend_from_slice(&string[..head.unwrap_or(0)]);
         out.extend_from_slice(MARKER);
         out.extend_from_slice(&string[tail.unwrap_or(string.len())..]);
@@ -113,9 +120,12 @@ fn boundaries(string: &[u8]) -> impl Iterator<Item = usize> {
 fn first_members(document: &[u8], bytes_max: usize) -> Option<Vec<u8>> {
     let line_ending = &document[document.trim_ascii_end().len()..];
     let room = bytes_max.checked_sub(line_ending.len() + MARKER.len() + 2)?;
+
     // A member can begin after an opening bracket or a comma.
-    let (mut at, mut open) = (0, Vec::new());
-    let (mut cut, mut open_at_cut) = (0, Vec::new());
+    let mut at = 0;
+    let mut open = Vec::new();
+    let mut cut = 0;
+    let mut open_at_cut = Vec::new();
     for token in tokens(document) {
         at += match token {
             Token::String(string) => string.len() + 2,
@@ -124,9 +134,12 @@ fn first_members(document: &[u8], bytes_max: usize) -> Option<Vec<u8>> {
         match token {
             Token::Byte(b'{') => open.push(b'}'),
             Token::Byte(b'[') => open.push(b']'),
-            Token::Byte(b'}' | b']') => _ = open.pop(),
+            Token::Byte(b'}' | b']') => {
+                open.pop();
+            }
             Token::String(_) | Token::Byte(_) => {}
         }
+
         if at + open.len() > room {
             break;
         }
@@ -135,6 +148,7 @@ fn first_members(document: &[u8], bytes_max: usize) -> Option<Vec<u8>> {
             open_at_cut.clone_from(&open);
         }
     }
+
     let mut out = document[..cut].to_vec();
     match open_at_cut.last()? {
         b'}' => out.extend_from_slice(OBJECT_MARKER),

@@ -44,25 +44,33 @@ pub(crate) fn fit<'a>(
 ) -> Option<Truncated<'a>> {
     let budget = budget.checked_sub(size(&FLAG, usize::MAX))?;
     let mut spare = budget.checked_sub(body.len().min(VALUE_BYTES_MIN))?;
+
     // A formatter's line comes first, so that it is never omitted.
     let mut kept = Vec::from_iter(attributes.filter(|(name, _)| is_of_line(name)));
     kept.extend(attributes.filter(|(name, _)| !is_of_line(name)));
     kept.retain(|pair| {
-        spare.checked_sub(size(pair, VALUE_BYTES_MIN)).inspect(|rest| spare = *rest).is_some()
+        let Some(rest) = spare.checked_sub(size(pair, VALUE_BYTES_MIN)) else { return false };
+        spare = rest;
+        true
     });
+
     let limit = largest_limit(budget, |limit| {
         body.len().min(limit) + kept.iter().map(|it| size(it, limit)).sum::<usize>() <= budget
     });
+
     kept.push(FLAG);
     let mut attributes = FieldsBuf::unbounded();
-    kept.into_iter().for_each(|field| copy(&mut attributes, field, limit, keeps_end));
+    for field in kept {
+        copy(&mut attributes, field, limit, keeps_end);
+    }
     Some(Truncated { body: shorten(body, limit, keeps_end), attributes })
 }
 
 /// Returns the largest length limit of a value, up to `limit_max`, at which everything `fits`. It
 /// is at least [`VALUE_BYTES_MIN`].
 fn largest_limit(limit_max: usize, fits: impl Fn(usize) -> bool) -> usize {
-    let (mut limit, mut too_large) = (VALUE_BYTES_MIN, limit_max + 1);
+    let mut limit = VALUE_BYTES_MIN;
+    let mut too_large = limit_max + 1;
     while limit + 1 < too_large {
         let middle = limit.midpoint(too_large);
         if fits(middle) {
@@ -78,10 +86,12 @@ fn largest_limit(limit_max: usize, fits: impl Fn(usize) -> bool) -> usize {
 /// `None` if it has no such line.
 pub(crate) fn to_line<'a>(body: &'a [u8], attributes: Fields<'_>) -> Option<Truncated<'a>> {
     let is_shown = GivenLine::of(attributes, body)?.is_message;
+
     let mut kept = FieldsBuf::unbounded();
     for (name, value) in attributes.filter(|(name, _)| is_of_line(name)) {
         kept.push(name, value);
     }
+
     let body = if is_shown { body } else { MARKER }.into();
     Some(Truncated { body, attributes: kept })
 }
@@ -125,6 +135,7 @@ fn shorten_line(line: &[u8], limit: usize, keeps_end: bool) -> Vec<u8> {
         let room = limit - start.len() - end.len();
         [start, &shorten(&text[start.len()..], room, keeps_end), end].concat()
     };
+
     match Utf16::of(line) {
         Some(order) => order.encode(&shorten_text(order.decode(line).as_bytes(), limit / 2)),
         None => shorten_text(line, limit),
@@ -135,6 +146,7 @@ fn shorten(value: &[u8], limit: usize, keeps_end: bool) -> Cow<'_, [u8]> {
     if value.len() <= limit {
         return value.into();
     }
+
     // A formatter may put a separator before or after each document.
     let before = value.strip_prefix(b", ").or_else(|| value.strip_prefix(b","));
     let (before, document) = value.split_at(value.len() - before.unwrap_or(value).len());
@@ -143,9 +155,13 @@ fn shorten(value: &[u8], limit: usize, keeps_end: bool) -> Cow<'_, [u8]> {
     if let Some(document) = json::shorten(document, limit - before.len() - after.len(), keeps_end) {
         return [before, &document, after].concat().into();
     }
+
     let room = limit - MARKER.len();
     let tail_bytes = if keeps_end { room / 4 } else { 0 };
-    let (head, tail) = (room - tail_bytes, value.len() - tail_bytes);
+    let head = room - tail_bytes;
+    let tail = value.len() - tail_bytes;
+
+    // Neither cut may split a UTF-8 character.
     let is_boundary = |at: &usize| value.get(*at).is_none_or(|byte| byte & 0xc0 != 0x80);
     let head = (head - 3..=head).rfind(is_boundary).unwrap_or(head);
     let tail = (tail..=tail + 3).find(is_boundary).unwrap_or(tail);

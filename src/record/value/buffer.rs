@@ -45,7 +45,8 @@ impl FieldsBuf {
     /// Creates a buffer in which each array or map attribute is truncated at about `bytes`.
     #[inline]
     pub fn with_budget(bytes: usize) -> Self {
-        let (open, budget) = (Default::default(), bytes.min(VALUE_BYTES_MAX / 2));
+        let open = Default::default();
+        let budget = bytes.min(VALUE_BYTES_MAX / 2);
         Self { bytes: Text::default(), open, depth: 0, budget, is_full: false }
     }
 
@@ -59,7 +60,8 @@ impl FieldsBuf {
     #[inline]
     pub fn clear(&mut self) {
         self.bytes.clear();
-        (self.depth, self.is_full) = (0, false);
+        self.depth = 0;
+        self.is_full = false;
     }
 
     /// Returns the fields written so far, excluding an array or map that is still open. Returns no
@@ -97,7 +99,9 @@ impl FieldsBuf {
     fn push_checked(&mut self, name: &[u8], value: Value<'_>) {
         if let Value::Array(members) | Value::Map(members) = value {
             if self.open(name, value.kind(), 0) {
-                members.for_each(|(name, value)| self.push_checked(name, value));
+                for (name, value) in members {
+                    self.push_checked(name, value);
+                }
                 self.close();
             }
         } else if value.with_encoded(<[u8]>::len) > self.room() {
@@ -161,7 +165,8 @@ impl FieldsBuf {
         } else if self.depth == DEPTH_MAX || self.len() > VALUE_BYTES_MAX {
             self.push_marker(name, OMITTED);
         } else if self.admits(name) {
-            let (start, is_map) = (self.len() as u32, kind == Kind::Map);
+            let start = self.len() as u32;
+            let is_map = kind == Kind::Map;
             self.write(name, Value::Null);
             self.open[self.depth] = Container { start, is_map, identity };
             self.depth += 1;
@@ -175,6 +180,7 @@ impl FieldsBuf {
         let Some(depth) = self.depth.checked_sub(1) else { return };
         let Container { start, is_map, .. } = self.open[depth];
         self.finish(start as usize, if is_map { Kind::Map } else { Kind::Array });
+
         self.depth = depth;
         self.is_full &= depth > 0;
     }
@@ -182,11 +188,15 @@ impl FieldsBuf {
     /// Calls `write` and returns its result. If that is `false`, the buffer is restored to its
     /// state before the call.
     fn attempt(&mut self, write: impl FnOnce(&mut Self) -> bool) -> bool {
-        let (bytes, depth, is_full) = (self.len(), self.depth, self.is_full);
+        let bytes = self.len();
+        let depth = self.depth;
+        let is_full = self.is_full;
+
         let is_written = write(self);
         if !is_written {
             self.bytes.truncate(bytes);
-            (self.depth, self.is_full) = (depth, is_full);
+            self.depth = depth;
+            self.is_full = is_full;
         }
         is_written
     }
@@ -246,6 +256,7 @@ impl FieldsBuf {
         if !self.bytes.is_whole() {
             return;
         }
+
         self.bytes.truncate(start + VALUE_BYTES_MAX);
         let field = &mut self.bytes.as_mut_bytes()[start..];
         if let Some((head, rest)) = field.split_first_chunk_mut::<FIELD_HEAD_BYTES>() {

@@ -208,6 +208,7 @@ impl<'a> Fields<'a> {
         at == self.0.len()
     }
 
+    // Not inlined, so that the loop over scalars in `is_valid` stays small.
     #[inline(never)]
     fn has_valid_value(self, at: usize, depth: usize) -> bool {
         match Self(&self.0[at..]).next() {
@@ -269,8 +270,11 @@ impl<'a> Fields<'a> {
         if self.into_iter().all(|(_, value)| value.kind() == Kind::String) {
             return self;
         }
+
         buffer.clear();
-        self.for_each(|(name, value)| buffer.push_as_string(name, value));
+        for (name, value) in self {
+            buffer.push_as_string(name, value);
+        }
         buffer.fields()
     }
 

@@ -42,12 +42,16 @@ impl<'a> Parser<'a> {
 
     #[inline]
     fn token(&mut self) -> Option<u8> {
-        self.peek().inspect(|_| self.0 = &self.0[1..])
+        let byte = self.peek()?;
+        self.0 = &self.0[1..];
+        Some(byte)
     }
 
     #[inline]
     fn skip(&mut self, expected: &[u8]) -> bool {
-        self.0.strip_prefix(expected).inspect(|rest| self.0 = rest).is_some()
+        let Some(rest) = self.0.strip_prefix(expected) else { return false };
+        self.0 = rest;
+        true
     }
 
     fn value(&mut self, out: &mut FieldsBuf, name: &[u8]) -> Option<()> {
@@ -64,13 +68,18 @@ impl<'a> Parser<'a> {
             b'n' => self.skip(b"null").then_some(Value::Null)?,
             _ => self.number()?,
         };
+
         let fits = value.with_encoded(<[u8]>::len) <= out.room();
         out.push(name, value);
         (fits && !out.is_full()).then_some(())
     }
 
     fn nested(&mut self, out: &mut FieldsBuf, name: &[u8], kind: Kind, end: u8) -> Option<()> {
-        self.token().filter(|_| out.open(name, kind, 0))?;
+        self.token()?;
+        if !out.open(name, kind, 0) {
+            return None;
+        }
+
         self.members(out, end)?;
         out.close();
         Some(())
@@ -78,14 +87,20 @@ impl<'a> Parser<'a> {
 
     fn members(&mut self, out: &mut FieldsBuf, end: u8) -> Option<()> {
         if self.peek()? == end {
-            return self.token().map(drop);
+            self.token();
+            return Some(());
         }
+
         loop {
             let mut name = Cow::default();
             if end == b'}' {
-                name = self.string().filter(|_| self.token() == Some(b':'))?;
+                name = self.string()?;
+                if self.token()? != b':' {
+                    return None;
+                }
             }
             self.value(out, &name)?;
+
             match self.token()? {
                 b',' => {}
                 other => return (other == end).then_some(()),
@@ -95,7 +110,10 @@ impl<'a> Parser<'a> {
 
     #[inline]
     fn string(&mut self) -> Option<Cow<'a, [u8]>> {
-        self.token().filter(|token| *token == b'"')?;
+        if self.token()? != b'"' {
+            return None;
+        }
+
         let mut text = Cow::Borrowed(self.plain());
         loop {
             let rest = self.0;
@@ -109,6 +127,7 @@ impl<'a> Parser<'a> {
                 0x7f => '\x7f',
                 _control => return None,
             };
+
             text.to_mut().extend_from_slice(character.encode_utf8(&mut [0; 4]).as_bytes());
             text.to_mut().extend_from_slice(self.plain());
         }
@@ -116,8 +135,8 @@ impl<'a> Parser<'a> {
 
     #[inline]
     fn plain(&mut self) -> &'a [u8] {
-        let plain;
-        (plain, self.0) = self.0.split_at(plain_prefix::<false>(self.0));
+        let (plain, rest) = self.0.split_at(plain_prefix::<false>(self.0));
+        self.0 = rest;
         plain
     }
 
@@ -127,6 +146,7 @@ impl<'a> Parser<'a> {
         if !self.skip(b"0") {
             self.digits()?;
         }
+
         let after_integer = self.0.len();
         if self.skip(b".") {
             self.digits()?;
@@ -135,6 +155,7 @@ impl<'a> Parser<'a> {
             let _has_sign = self.skip(b"+") || self.skip(b"-");
             self.digits()?;
         }
+
         let text = str::from_utf8(&start[..start.len() - self.0.len()]).ok()?;
         let number = if self.0.len() == after_integer {
             text.parse().map(Value::Signed).or_else(|_| text.parse().map(Value::Unsigned)).ok()

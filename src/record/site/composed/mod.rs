@@ -18,9 +18,9 @@
 //! the framework's formatter would have made, so outputs, redaction and recovery treat both alike,
 //! and a plan writes it. The time is a value that the framework has formatted, once per second or
 //! millisecond, so zones and locales are the framework's. Descriptors share a stack trace's frames
-//! as a *recurring text*. They may take 512 KiB of the descriptor table and those texts 256 KiB;
-//! beyond that, the adapter passes text. A call whose record could exceed half of
-//! `record.bytes_max` puts it together itself, and truncates it as usual.
+//! as a *recurring text*. Beyond [`TABLE_BYTES_MAX`] of descriptors or [`TEXTS_BYTES_MAX`] of those
+//! texts, the adapter passes text. A call whose record could exceed half of `record.bytes_max` puts
+//! it together itself, and truncates it as usual.
 
 mod program;
 #[cfg(test)]
@@ -110,13 +110,17 @@ impl Composed<'_> {
         if !is_valid {
             return None;
         }
+
         let shape = SiteId::without_index(Dialect::Holes, self.kinds, 0);
         let mut buffer = [0; DESCRIPTOR_BYTES_MAX];
         let mut rest = &mut buffer[..];
         self.encode(shape, &mut rest).ok()?;
         let length = DESCRIPTOR_BYTES_MAX - rest.len();
+
+        // The bound is measured on the encoded parts, and is stored after them.
         let growth = Program::parse(&buffer, Entries::OWN)?.growth.encode();
         buffer.get_mut(length..length + growth.len())?.copy_from_slice(&growth);
+
         let index = DESCRIPTORS.intern(&buffer[..length + growth.len()])?;
         SiteId::from_bits(shape | u64::from(index))
     }
@@ -129,15 +133,18 @@ impl Composed<'_> {
             match attribute.parts {
                 [Part::Text(name)] if attribute.name == LOGGER_NAME => logger = name,
                 [Part::Value(at, width)] if width.is_any() => {
-                    *names.get_mut(usize::from(*at)).ok_or(io::ErrorKind::InvalidInput)? =
-                        attribute.name;
+                    let name =
+                        names.get_mut(usize::from(*at)).ok_or(io::ErrorKind::InvalidInput)?;
+                    *name = attribute.name;
                 }
                 _ => {}
             }
         }
+
         head(self.template, &names, self.flags).encode(shape, COMPOSED_DIALECT, self.kinds, out)?;
         write_string(out, logger)?;
         write_nested(out, &|out| write_parts(out, self.message))?;
+
         let end = self.end.map(Part::Text);
         let end = end.as_slice().chunks(1).map(|parts| Attribute { name: LINE_END_NAME, parts });
         write_nested(out, &|out| {
@@ -199,13 +206,16 @@ impl RecurringText {
     pub fn register(text: &[u8]) -> Option<Self> {
         /// More than a descriptor needs besides its format.
         const HEAD_BYTES_MAX: usize = 32;
+
         if text.len() > TEXT_BYTES_MAX {
             return None;
         }
+
         let shape = SiteId::without_index(Dialect::Holes, &[], 0);
         let mut buffer = vec![0; HEAD_BYTES_MAX + text.len()];
         let mut rest = &mut buffer[..];
         head(text, &[], 0).encode(shape, TEXT_DIALECT, &[], &mut rest).ok()?;
+
         let unused = rest.len();
         TEXTS.intern(&buffer[..buffer.len() - unused]).map(Self)
     }

@@ -39,11 +39,13 @@ impl<'a> Program<'a> {
         if encoded.dialect != COMPOSED_DIALECT {
             return None;
         }
+
         let count = encoded.values;
         let mut kinds = [Kind::Null; VALUES_MAX];
         for kind in kinds.get_mut(..count)? {
             *kind = Kind::from_number(encoded.next_value()?.0)?;
         }
+
         let _logger = take_string(&mut encoded.rest)?;
         let mut program = Self {
             flags: encoded.flags,
@@ -100,6 +102,7 @@ impl<'a> Program<'a> {
                 }),
             }
         }
+
         if text.is_whole() { outcome } else { Err(fmt::Error) }
     }
 
@@ -113,6 +116,7 @@ impl<'a> Program<'a> {
         let mut uses = [0; VALUES_MAX];
         let mut bytes = self.template.map_or(0, <[u8]>::len);
         bytes += self.measure_parts(self.message, false, &mut uses)?;
+
         let mut rest = self.attributes;
         while !rest.is_empty() {
             let (name, parts) = self.take_attribute(&mut rest)?;
@@ -122,6 +126,7 @@ impl<'a> Program<'a> {
             bytes += FIELD_HEAD_BYTES + name.len();
             bytes += self.measure_parts(parts, parts.single_value().is_some(), &mut uses)?;
         }
+
         let factor = uses.into_iter().max()?;
         (bytes <= FIXED_BYTES_MAX).then_some(Growth { fixed_bytes: bytes as u32, factor })
     }
@@ -142,10 +147,11 @@ impl<'a> Program<'a> {
                 Part::Value(at, width) => {
                     let kind = *self.kinds().get(usize::from(at))?;
                     let has_text = matches!(kind, Kind::Text | Kind::Signed | Kind::Unsigned)
-                        || kind == Kind::Bool && width.is_any();
+                        || (kind == Kind::Bool && width.is_any());
                     if !has_text && !is_typed {
                         return None;
                     }
+
                     uses[usize::from(at)] = uses[usize::from(at)].checked_add(1)?;
                     usize::from(width.min) + if kind.is_variable() { 0 } else { NUMBER_BYTES_MAX }
                 }
@@ -220,7 +226,11 @@ impl Growth {
     /// Returns the bound of the registered descriptor `id`, if that is composed. It parses nothing.
     #[inline]
     pub(crate) fn of(id: SiteId) -> Option<Self> {
-        let bytes = id.encoded().filter(|it| it.get(DIALECT_AT) == Some(&COMPOSED_DIALECT))?;
+        let bytes = id.encoded()?;
+        if bytes.get(DIALECT_AT) != Some(&COMPOSED_DIALECT) {
+            return None;
+        }
+
         let &[fixed_bytes @ .., factor] = bytes.last_chunk::<5>()?;
         Some(Self { fixed_bytes: u32::from_le_bytes(fixed_bytes), factor })
     }

@@ -48,15 +48,18 @@ impl Sample {
         let rng = &mut Rng::with_seed(number.into());
         let kind = |rng: &mut Rng| pick(rng, &[Kind::Text, Kind::Text, Kind::Signed]);
         let kinds = Vec::from_iter((0..rng.usize(1..5)).map(|_| kind(rng)));
+
         let parts = |rng: &mut Rng, count| Vec::from_iter((0..count).map(|_| part(rng, &kinds)));
         let count = rng.usize(..8);
         let message = parts(rng, count);
+
         let mut attributes = Vec::new();
         for _ in 0..rng.usize(..3) {
             let count = pick(rng, &[1, 1, 1, 3]);
             attributes.push((pick(rng, &NAMES), parts(rng, count)));
         }
         let end = writes_lines.then_some(pick(rng, &[&b"\n"[..], b"\n", b"\r\n", b""]));
+
         let borrowed =
             Vec::from_iter(attributes.iter().map(|(name, parts)| Attribute { name, parts }));
         let composed = Composed {
