@@ -39,6 +39,7 @@ impl Chain<'_> {
         if !position.is_multiple_of(layout::FRAME_ALIGN as u64) {
             return Err(Damaged);
         }
+
         let mut found = match known {
             Some(found) => found,
             None => self.first()?,
@@ -75,6 +76,7 @@ impl Chain<'_> {
         if index >= self.arena.description().chunk_count {
             return Err(Damaged);
         }
+
         let owner = self.arena.chunk_word(index, layout::CHUNK_RING_AT).load_acquire();
         let ordinal = self.arena.chunk_word(index, layout::CHUNK_ORDINAL_AT).load_acquire();
         if owner == u64::from(self.ring.0) { Ok(Chunk { index, ordinal }) } else { Err(Damaged) }

@@ -69,6 +69,7 @@ impl<'a> Transfer<'a> {
 
     /// Returns the slice's copy of the context whose frame is at the offset `at`, and must end by
     /// the offset `end`.
+    // Not inlined: a run of records with one context needs it once.
     #[inline(never)]
     fn context(&mut self, at: usize, end: usize) -> Result<SharedContext, Damaged> {
         let drain = self.contexts.drain;
@@ -80,6 +81,7 @@ impl<'a> Transfer<'a> {
         {
             return Ok(entry.context);
         }
+
         if !at.is_multiple_of(layout::FRAME_ALIGN) || at >= end {
             return Err(Damaged);
         }
@@ -87,6 +89,7 @@ impl<'a> Transfer<'a> {
         if found != kind::CONTEXT || frame_bytes(bytes) > end - at {
             return Err(Damaged);
         }
+
         let memory = self.arena.memory();
         let context = self.slice.add_context(|out| memory.read(at + FRAME_HEAD_BYTES, bytes, out));
         self.contexts.entries.resize(CONTEXTS_MAX, CopiedContext::default());
@@ -98,18 +101,21 @@ impl<'a> Transfer<'a> {
     /// of `filter` selects it. Returns whether it stays.
     ///
     /// It then loses the flags that say which destinations want it.
+    // Not inlined: only an arena with several destinations needs it.
     #[inline(never)]
     fn select(&mut self, start: usize, filter: &DestinationInfo) -> bool {
         // A record without a head is kept, and becomes a placeholder.
         let Some(head) = self.slice.bytes[start + FRAME_HEAD_BYTES..].first_chunk_mut() else {
             return true;
         };
+
         let word = u64::from_le_bytes(*head);
         if filter.selects(word) {
             let flags = StreamId::BELOW_LEVEL | StreamId::WRITTEN;
             *head = (word & !(u64::from(flags) << 16)).to_le_bytes();
             return true;
         }
+
         self.skipped_bytes += self.slice.bytes.len() - start;
         self.slice.bytes.truncate(start);
         if self.skipped_bytes >= self.limits.bytes {
@@ -171,7 +177,9 @@ impl Lane {
                 }
                 self.enter_chunk(transfer.arena)?;
             }
+
             let (found, bytes) = self.read_head(transfer)?;
+            // The upper half of a whole record's kind locates its context.
             if found as u16 == kind::WHOLE as u16 {
                 let has_time = bytes >= record::HEAD_BYTES;
                 self.ticks = if has_time { transfer.word(self.at + TICKS_AT).to_le() } else { 0 };
@@ -191,6 +199,7 @@ impl Lane {
     /// Copies the record that [`Lane::seek`] has found. Continues while the next is below the
     /// position `end`, is not later than the ticks `until`, and fits. Returns the ticks of the next
     /// record, if there is one.
+    // Not inlined, so that the loop over records does not share its registers with the merge.
     #[inline(never)]
     pub(super) fn copy_run(
         &mut self,
@@ -204,6 +213,7 @@ impl Lane {
             if self.alike >= ALIKE_MIN && transfer.filter.is_none() {
                 self.copy_block(transfer, until, end);
             }
+
             let Some(ticks) = self.seek(transfer)? else { return Ok(None) };
             if ticks > until || self.position >= end || transfer.is_full() {
                 return Ok(Some(ticks));
@@ -212,11 +222,13 @@ impl Lane {
     }
 
     /// Continues a run with the frames of the known kind in the next block.
+    // Not inlined, so that the loop in `copy_run` stays small.
     #[inline(never)]
     fn copy_block(&mut self, transfer: &mut Transfer<'_>, until: u64, end: u64) {
         let bytes = self.stop.min(end).saturating_sub(self.position).min(BLOCK_BYTES);
         let start = transfer.slice.bytes.len();
         transfer.arena.memory().read(self.at, bytes as usize, &mut transfer.slice.bytes);
+
         let alike = Alike { kind: self.known_kind, context: self.known_context, until };
         let kept = transfer.slice.keep_alike(start, alike, transfer.limits);
         self.position += kept as u64;
@@ -229,22 +241,31 @@ impl Lane {
         let start = transfer.slice.bytes.len();
         let mut context = SharedContext::default();
         if found == kind::FIRST {
-            bytes = self.join(transfer).inspect_err(|_| transfer.slice.bytes.truncate(start))?;
+            bytes = match self.join(transfer) {
+                Ok(bytes) => bytes,
+                Err(damaged) => {
+                    transfer.slice.bytes.truncate(start);
+                    return Err(damaged);
+                }
+            };
         } else {
             context = self.context(transfer, found)?;
             transfer.arena.memory().read(self.at, frame_bytes(bytes), &mut transfer.slice.bytes);
             self.skip(bytes);
         }
+
         if transfer.filter.is_none_or(|filter| transfer.select(start, filter)) {
             transfer.slice.finish_frame(start, bytes, context, self.ticks);
         }
         Ok(())
     }
 
+    // Not inlined: it runs once per chunk.
     #[inline(never)]
     fn enter_chunk(&mut self, arena: &Arena) -> Result<(), Damaged> {
         let chunk = Chain { arena, ring: self.ring }.find(self.chunk, self.position)?;
         let offset = self.position % PAYLOAD;
+
         self.chunk = Some(chunk);
         self.stop = self.position + (self.end - self.position).min(PAYLOAD - offset);
         self.payload_at = chunk.payload_at(arena);
@@ -299,6 +320,7 @@ impl Lane {
         if bytes >= record::HEAD_BYTES {
             return Ok(transfer.word(self.at + TICKS_AT).to_le());
         }
+
         let chain = Chain { arena: transfer.arena, ring: self.ring };
         let next = chain.after(self.chunk.ok_or(Damaged)?)?;
         Ok(transfer.word(next.payload_at(transfer.arena) + FRAME_HEAD_BYTES).to_le())
@@ -310,6 +332,7 @@ impl Lane {
     fn join(&mut self, transfer: &mut Transfer<'_>) -> Result<usize, Damaged> {
         transfer.slice.bytes.extend_from_slice(&[0; FRAME_HEAD_BYTES]);
         let start = transfer.slice.bytes.len();
+
         let (mut part, mut bytes) = layout::frame_parts(self.head);
         loop {
             let out = &mut transfer.slice.bytes;
@@ -320,6 +343,7 @@ impl Lane {
                 out.resize(start + layout::aligned(joined_bytes), 0);
                 return Ok(joined_bytes);
             }
+
             if self.position >= self.end || joined_bytes > transfer.arena.bytes() {
                 return Err(Damaged);
             }

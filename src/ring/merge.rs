@@ -96,12 +96,16 @@ impl Merger {
         let before = transfer.slice.checkpoint();
         self.open(round, reads, transfer);
         self.merge(round, late_ring, transfer);
+
         if transfer.arena.is_lost() {
             // The file was truncated, so the copies may contain zeros instead of records.
             transfer.slice.roll_back(before);
-            self.lanes.iter_mut().for_each(|lane| skip_damage(lane, transfer));
+            for lane in &mut self.lanes {
+                skip_damage(lane, transfer);
+            }
             self.due_lanes = 0;
         }
+
         for lane in self.lanes.drain(..) {
             let read = &mut reads[lane.ring.0 as usize];
             read.position = lane.position;
@@ -116,10 +120,12 @@ impl Merger {
         self.lanes.clear();
         self.waiting.clear();
         self.due_lanes = 0;
+
         for ((ring, read), end) in (0..).map(RingId).zip(reads).zip(&round.ends) {
             if read.position >= *end {
                 continue;
             }
+
             let mut lane = Lane::new(ring, read.position, read.chunk, *end);
             match lane.seek(transfer) {
                 Ok(Some(ticks)) => self.waiting.push(Reverse((ticks, self.lanes.len()))),
@@ -139,6 +145,7 @@ impl Merger {
         {
             let lane = &mut self.lanes[index];
             self.due_lanes -= usize::from(round.is_due(lane));
+
             let until = self.waiting.peek().map_or(u64::MAX, |Reverse((ticks, _))| *ticks);
             let end = if self.due_lanes > 0 { lane.end } else { round.due[lane.ring.0 as usize] };
             let is_late = late_ring == Some(lane.ring);
@@ -148,6 +155,7 @@ impl Merger {
                 None
             });
             self.due_lanes += usize::from(round.is_due(lane));
+
             // The lane has stopped for a sooner one, or else the loop ends.
             current = match next.zip(self.waiting.peek_mut()) {
                 Some((ticks, mut soonest)) => {

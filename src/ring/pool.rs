@@ -152,12 +152,14 @@ impl ChunkPool {
         if self.is_exhausted() {
             return None;
         }
+
         let chunk = self.pop(&self.cold, floor)?;
         if allocate(chunk) {
             // Relaxed: a count.
             self.backed.fetch_add(1, Ordering::Relaxed);
             return Some(chunk);
         }
+
         self.set_exhausted(true);
         self.push(&self.cold, chunk);
         None
@@ -185,7 +187,11 @@ impl ChunkPool {
         // finished.
         let mut top = Top(stack.load(Ordering::Acquire));
         loop {
-            let chunk = top.chunk().filter(|_| top.free() > floor)?;
+            let chunk = top.chunk()?;
+            if top.free() <= floor {
+                return None;
+            }
+
             // Relaxed: published by the `push` whose `top` was acquired; a stale one fails below.
             let below = self.below[chunk as usize].load(Ordering::Relaxed);
             let next = top.followed_by(below, top.free() - 1);

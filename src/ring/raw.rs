@@ -27,7 +27,8 @@ unsafe impl Sync for Memory {}
 
 impl Memory {
     pub(super) fn new(mapping: Mapping) -> Self {
-        let (base, bytes) = (mapping.as_ptr(), mapping.len());
+        let base = mapping.as_ptr();
+        let bytes = mapping.len();
         Self { mapping, base, bytes }
     }
 

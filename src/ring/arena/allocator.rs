@@ -35,6 +35,15 @@ pub(super) enum Prefix {
     Sites,
 }
 
+/// Where a [`Prefix`] lies in the arena.
+struct Place {
+    /// The offset of the header field that counts the table's allocated bytes.
+    length_at: usize,
+    table_at: usize,
+    /// The table's full size.
+    table_bytes: usize,
+}
+
 /// Allocates memory for the parts of an arena's sparse file before they are written, and frees the
 /// memory of unused chunks. It borrows its state from the `Arena`.
 #[derive(Clone, Copy)]
@@ -55,15 +64,20 @@ impl Allocator<'_> {
     pub(super) fn allocate_start(&self) -> io::Result<()> {
         self.memory.allocate(0, self.description.ring_at(RingId(0)))?;
         for prefix in [Prefix::Rings, Prefix::Sites] {
-            let (word, at, _) = self.locate(prefix);
-            self.memory.allocate(at, PREFIX_STEP_BYTES)?;
-            self.memory.word(word).store_release(PREFIX_STEP_BYTES as u64);
+            let Place { length_at, table_at, .. } = self.locate(prefix);
+            self.memory.allocate(table_at, PREFIX_STEP_BYTES)?;
+            self.memory.word(length_at).store_release(PREFIX_STEP_BYTES as u64);
         }
+
         if self.description.sections > 0 {
             let at = self.description.section_at(0);
             self.memory.allocate(at, self.description.arena_bytes() - at)?;
         }
-        self.allocate_for_rings(1).then_some(()).ok_or_else(|| io::ErrorKind::StorageFull.into())
+
+        if !self.allocate_for_rings(1) {
+            return Err(io::ErrorKind::StorageFull.into());
+        }
+        Ok(())
     }
 
     /// Backs enough chunks with memory that `rings` threads, each with its own ring, can keep
@@ -87,22 +101,19 @@ impl Allocator<'_> {
     }
 
     /// Locates the table of rings or of call-site descriptors, as chosen by `prefix`.
-    ///
-    /// Returns `(length_at, table_at, table_bytes)`. `length_at` is the offset of the header field
-    /// that counts the table's allocated bytes. The other two are the table's offset in the arena
-    /// and its full size.
-    fn locate(&self, prefix: Prefix) -> (usize, usize, usize) {
+    fn locate(&self, prefix: Prefix) -> Place {
         let description = &self.description;
         match prefix {
-            Prefix::Rings => {
-                let bytes = description.ring_count as usize * layout::RING_BYTES;
-                (layout::RINGS_ALLOCATED_AT, description.ring_at(RingId(0)), bytes)
-            }
+            Prefix::Rings => Place {
+                length_at: layout::RINGS_ALLOCATED_AT,
+                table_at: description.ring_at(RingId(0)),
+                table_bytes: description.ring_count as usize * layout::RING_BYTES,
+            },
             Prefix::Sites => {
                 // Older formats end before the table.
-                let at = description.sites_at();
-                let bytes = description.sites_bytes().min(self.memory.len() - at);
-                (layout::SITES_ALLOCATED_AT, at, bytes)
+                let table_at = description.sites_at();
+                let table_bytes = description.sites_bytes().min(self.memory.len() - table_at);
+                Place { length_at: layout::SITES_ALLOCATED_AT, table_at, table_bytes }
             }
         }
     }
@@ -110,10 +121,10 @@ impl Allocator<'_> {
     /// Returns how many leading bytes of one of the arena's tables are backed by memory. Only those
     /// bytes may be accessed. `prefix` chooses the table of rings or of call-site descriptors.
     pub(super) fn allocated(&self, prefix: Prefix) -> usize {
-        let (word, _, bytes) = self.locate(prefix);
-        match self.memory.word(word).load_acquire() {
-            0 => bytes,
-            allocated => allocated.min(bytes as u64) as usize,
+        let Place { length_at, table_bytes, .. } = self.locate(prefix);
+        match self.memory.word(length_at).load_acquire() {
+            0 => table_bytes,
+            allocated => allocated.min(table_bytes as u64) as usize,
         }
     }
 
@@ -121,37 +132,44 @@ impl Allocator<'_> {
     /// chooses the table of rings or of call-site descriptors. Fails if the table is smaller than
     /// `bytes`, the arena may not grow, or tmpfs is full.
     pub(super) fn extend(&self, prefix: Prefix, bytes: usize) -> io::Result<()> {
-        let (word, at, bytes_max) = self.locate(prefix);
+        let Place { length_at, table_at, table_bytes } = self.locate(prefix);
         let allocated = self.allocated(prefix);
         if bytes <= allocated {
             return Ok(());
         }
-        if bytes > bytes_max || self.pool.is_exhausted() {
+        if bytes > table_bytes || self.pool.is_exhausted() {
             return Err(io::ErrorKind::StorageFull.into());
         }
-        let end = bytes.next_multiple_of(PREFIX_STEP_BYTES).min(bytes_max);
-        let outcome = self.memory.allocate(at + allocated, end - allocated);
-        outcome.inspect_err(|_| self.pool.set_exhausted(true))?;
+
+        let end = bytes.next_multiple_of(PREFIX_STEP_BYTES).min(table_bytes);
+        if let Err(error) = self.memory.allocate(table_at + allocated, end - allocated) {
+            self.pool.set_exhausted(true);
+            return Err(error);
+        }
+
         // Release: pairs with the load in `allocated`.
-        self.memory.word(word).fetch_max(end as u64, Ordering::Release);
+        self.memory.word(length_at).fetch_max(end as u64, Ordering::Release);
         Ok(())
     }
 
     /// Backs the arena's byte range `at..at + bytes` with memory, for example for a flight recorder
     /// buffer. Fails if the arena may not grow or tmpfs is full.
     pub(in crate::ring) fn allocate_more(&self, at: usize, bytes: usize) -> io::Result<()> {
-        match (self.memory.is_sparse(), self.pool.is_exhausted()) {
-            (false, _) => Ok(()),
-            (true, true) => Err(io::ErrorKind::StorageFull.into()),
-            (true, false) => self.memory.allocate(at, bytes),
+        if !self.memory.is_sparse() {
+            return Ok(());
         }
+        if self.pool.is_exhausted() {
+            return Err(io::ErrorKind::StorageFull.into());
+        }
+
+        self.memory.allocate(at, bytes)
     }
 
     /// Backs the arena's whole table of rings with memory. This is needed before the arena replaces
     /// one whose file was truncated or deleted, because each old ring's position is then written to
     /// the table.
     pub(crate) fn allocate_directory(&self) -> io::Result<()> {
-        self.extend(Prefix::Rings, self.locate(Prefix::Rings).2)
+        self.extend(Prefix::Rings, self.locate(Prefix::Rings).table_bytes)
     }
 
     /// Backs `chunk` with memory. Returns `false` if tmpfs has no room.
@@ -175,6 +193,7 @@ impl Allocator<'_> {
         // Relaxed: a ring that is obtained meanwhile allocates for itself.
         let for_rings = self.chunks_for_rings(self.rings_held.load(Ordering::Relaxed));
         let kept = chunks.max(for_rings.saturating_sub(self.pool.used()));
+
         for _ in 0..self.pool.warm().saturating_sub(kept).min(RETURNED_CHUNKS_MAX) {
             self.pool.cool(|chunk| {
                 self.memory.deallocate(self.description.chunk_at(chunk), layout::CHUNK_BYTES);

@@ -2,16 +2,14 @@
 //!
 //! With a single destination, its state is stored in the arena's header. With several, each has a
 //! *section* at the end of the arena, and each destination's slot directory has a hard link to the
-//! arena's file. Recovery writes only to its own destination's section, so the slots can be
-//! recovered in any order, or concurrently.
+//! arena's file, which lasts until the last slot is drained. `ring.dir` must therefore support hard
+//! links. Recovery writes only to its own destination's section, so the slots can be recovered in
+//! any order, or concurrently.
 //!
-//! Several destinations each have a slot, batcher and sender, and take turns at the rings under a
-//! lock. Each stores its committed positions in its own section of the arena, and space is freed at
-//! their minimum. Every slot has a hard link to the arena, so slots are recovered independently,
-//! and the file lasts until the last is drained. A call below the client's level is marked, which
-//! makes filtering exact through level changes and crashes.
-//!
-//! `ring.dir` must therefore support hard links.
+//! Several destinations each have a batcher and a sender, and take turns at the rings under a lock.
+//! Each stores its committed positions in its section, and space is freed at their minimum. A call
+//! below the client's level is marked, which makes filtering exact through level changes and
+//! crashes.
 
 use std::ops::Range;
 use std::sync::atomic::AtomicU64;
@@ -84,6 +82,7 @@ impl DestinationInfo {
         memory.write(at + layout::REDACT_AT, self.redact.as_deref().unwrap_or("").as_bytes());
         let origin = &self.origin.as_bytes()[..self.origin.len().min(layout::ORIGIN_BYTES)];
         memory.write(at + layout::ORIGIN_AT, origin);
+
         if description.sections > 0 {
             memory.write(at + layout::SECTION_INSTANCE_AT, &self.instance.0);
             let level = self.level.map_or(0, |level| level as u8 + 1);
@@ -101,12 +100,14 @@ impl DestinationInfo {
             bytes
         };
         let text = |at, length| String::from_utf8_lossy(&bytes(at, length)).replace('\0', "");
+
         let redact = text(layout::REDACT_AT, redact::LIST_BYTES_MAX);
         let redact = (!redact.is_empty()).then_some(redact);
         let origin = text(layout::ORIGIN_AT, layout::ORIGIN_BYTES);
         if description.sections == 0 {
             return Some(Self { redact, origin, ..Self::plain(description.instance) });
         }
+
         let level = match bytes(layout::SECTION_LEVEL_AT, 1).first()?.checked_sub(1) {
             Some(number) => Some(Severity::from_number(number)?),
             None => None,

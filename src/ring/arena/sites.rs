@@ -52,15 +52,23 @@ impl SiteTable<'_> {
     /// Copies a descriptor out of order, after the recurring texts that it refers to.
     #[cold]
     fn copy_with_texts(&self, id: SiteId) -> bool {
-        Program::of(id).is_none_or(|program| program.texts().all(|text| self.copy(text)))
-            && self.copy(id)
+        if let Some(program) = Program::of(id) {
+            for text in program.texts() {
+                if !self.copy(text) {
+                    return false;
+                }
+            }
+        }
+        self.copy(id)
     }
 
     fn copy(&self, id: SiteId) -> bool {
+        let Some(bytes) = id.encoded() else { return false };
+        if self.allocator.extend(Prefix::Sites, id.offset() + bytes.len()).is_err() {
+            return false;
+        }
+
         let at = self.at + id.offset();
-        let fits =
-            |bytes: &&[u8]| self.allocator.extend(Prefix::Sites, id.offset() + bytes.len()).is_ok();
-        let Some(bytes) = id.encoded().filter(fits) else { return false };
         for (index, piece) in bytes.chunks(8).enumerate().skip(1) {
             let mut word = [0; 8];
             word[..piece.len()].copy_from_slice(piece);

@@ -126,11 +126,13 @@ impl Streams {
         if let Some(known) = self.names().position(|known| known == name) {
             return Some(StreamId(known as u16));
         }
+
         let index = self.names().count();
         let free = self.names.get(index)?;
         if name.len() > layout::STREAM_NAME_BYTES_MAX {
             return None;
         }
+
         write(current(), index, name);
         free.set(Box::new(name.to_owned())).ok()?;
         Some(StreamId(index as u16))
@@ -140,7 +142,9 @@ impl Streams {
     /// `publish` to make that arena current. No stream can be added in between.
     pub(super) fn move_to(&self, memory: &Memory, publish: impl FnOnce()) {
         let _alone = self.writing.lock();
-        self.names().enumerate().for_each(|(index, name)| write(memory, index, name));
+        for (index, name) in self.names().enumerate() {
+            write(memory, index, name);
+        }
         publish();
     }
 

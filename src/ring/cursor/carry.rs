@@ -47,6 +47,7 @@ impl Chunks<'_> {
         let Some(offset) = kind::context_offset(binding.grant.frame_kind) else {
             return Some(kind::WHOLE);
         };
+
         // The size does not come from the chunk, which reads as zeros after a close or truncation.
         let bytes = usize::from(binding.grant.context_bytes);
         let from = offset - layout::FRAME_HEAD_BYTES;
@@ -54,28 +55,33 @@ impl Chunks<'_> {
         if start + bytes > limit {
             return None;
         }
+
         let (words, _) = self.old.get(from..from + bytes)?.as_chunks::<{ layout::FRAME_ALIGN }>();
         let (places, _) = self.new.get_mut(start..start + bytes)?.as_chunks_mut();
         for (place, word) in places.iter_mut().zip(words) {
             // A plain copy would call `memcpy`, whose code is not prefetched.
             *place = std::hint::black_box(*word);
         }
+
         self.used += bytes;
         Some(kind::in_context(start + layout::FRAME_HEAD_BYTES))
     }
 }
 
 /// Carries bindings of `cursor` to its new chunk. Returns whether the caller's is among them.
+// Not inlined, so that `prefetch_code` can find it, and a move without contexts stays short.
 #[inline(never)]
 pub(super) fn carry(cursor: &Cursor, chunks: &mut Chunks<'_>, caller: Caller<'_>) -> bool {
     let candidates = cursor.carried.get();
     // This comes first, so that no later change of the serial number can match a new stamp.
     cursor.unbind();
+
     let own = caller.entry.map(Cell::get);
     let carried_own = own.and_then(|own| {
         let frame_kind = chunks.copy_context(&own, layout::CHUNK_PAYLOAD_BYTES)?;
         Some(moved(own, frame_kind, MOVES_MAX))
     });
+
     let own_pair = own.map_or(0, |own| 0b11 << pair_index(own.key));
     let mut kept = 0;
     for index in indexes(candidates | own_pair) {
@@ -86,6 +92,7 @@ pub(super) fn carry(cursor: &Cursor, chunks: &mut Chunks<'_>, caller: Caller<'_>
         } else {
             carry_other(cursor, chunks, binding)
         };
+
         let Some(carried) = carried else { continue };
         entry.set(carried);
         kept |= 1 << index;
@@ -94,10 +101,12 @@ pub(super) fn carry(cursor: &Cursor, chunks: &mut Chunks<'_>, caller: Caller<'_>
             copy.set(carried);
         }
     }
+
     // A header's binding may have been displaced from the library's table.
     if let Some((entry, carried)) = caller.entry.zip(carried_own) {
         entry.set(carried);
     }
+
     cursor.carried.set(kept);
     cursor.has_context.set(chunks.used > 0);
     carried_own.is_some()
@@ -110,6 +119,7 @@ fn carry_other(cursor: &Cursor, chunks: &mut Chunks<'_>, binding: Binding) -> Op
     if !was_valid || !std::ptr::eq(binding.cursor, cursor) {
         return None;
     }
+
     let frame_kind = chunks.copy_context(&binding, CARRIED_BYTES_MAX)?;
     Some(moved(binding, frame_kind, moves_left))
 }

@@ -110,6 +110,7 @@ impl<'a, const N: usize, const S: usize> Statement<'a, N, S> {
             put(frame, PARTS_AT, [0; 4]);
             put(frame, SITE_AT, site::call_head(self.id, N).to_le_bytes());
         }
+
         for at in 0..N {
             // SAFETY: the pointer is a reference. The read is volatile so that it is not merged
             // with the next one: a wider load would wait for the caller's stores to retire.
@@ -132,6 +133,7 @@ impl<'a, const N: usize, const S: usize> Statement<'a, N, S> {
             unsafe { copy_text(end, text) };
             end = end.wrapping_add(text.len());
         }
+
         if COPIES_BLOCKS && S > 0 {
             // SAFETY: as above. No block starts after `end`, so this covers all surplus.
             unsafe { put(end, 0, [0; BLOCK_BYTES]) };
@@ -160,6 +162,7 @@ impl<'a> Held<'a> {
                 return None;
             }
         }
+
         let Some(cursor) = entry.get().cursor() else {
             backport::cold_path();
             return None;
@@ -168,6 +171,7 @@ impl<'a> Held<'a> {
             backport::cold_path();
             return None;
         }
+
         let busy = cursor.enter(canary);
         // SAFETY: only this thread changes the entry, and not while one of its cursors is busy.
         let binding = unsafe { &*entry.as_ptr() };
@@ -211,11 +215,13 @@ pub(crate) fn write<const N: usize, const S: usize>(
     if !held.is_valid() || statement.id.index() >= held.binding.leaf_sites {
         return declined();
     }
+
     let frame = cursor.next.get();
     if frame.addr() + LEAF_BYTES > cursor.end.get().addr() {
         return declined();
     }
     let Some(bytes) = statement.frame_bytes() else { return declined() };
+
     let next = frame.wrapping_add(layout::aligned(bytes));
     if faults::is_broken(Canary::ReleaseStore) {
         // SAFETY: the binding is valid, and its cursor is busy.
@@ -227,17 +233,21 @@ pub(crate) fn write<const N: usize, const S: usize>(
         statement.write_fixed_part(frame, bytes, held.binding.heads, ticks);
         statement.write_texts(frame);
     }
+
     #[cfg(test)]
     interruption::run();
+
     cursor.next.set(next);
     // SAFETY: the binding was valid, and its cursor has been busy since.
     unsafe { publish(cursor, next) };
     prefetch::for_write(next.wrapping_add(AHEAD_BYTES));
+
     // SeqCst: the epoch is read again after the record is published.
     compiler_fence(Ordering::SeqCst);
     if held.is_valid() {
         return true;
     }
+
     backport::cold_path();
     // SAFETY: the cursor is still busy.
     unsafe { cursor.confirm() }
@@ -301,11 +311,13 @@ unsafe fn copy_text(to: *mut u8, text: &[u8]) {
 fn starts_readable_block(text: &[u8]) -> bool {
     /// The smallest page of x86-64.
     const PAGE_BYTES: usize = 4096;
+
     // An empty text may have an address that is not mapped.
     if text.is_empty() || text.len() > BLOCK_BYTES {
         backport::cold_path();
         return false;
     }
+
     let block_end = text.as_ptr().addr().wrapping_add(BLOCK_BYTES);
     if block_end % PAGE_BYTES < BLOCK_BYTES {
         backport::cold_path();

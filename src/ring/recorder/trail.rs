@@ -58,6 +58,7 @@ impl Queue {
         if counted.is_err() && cause != Severity::Fatal {
             return false;
         }
+
         // A call that was abandoned with one of these locks would stop the batcher.
         let _blocked = signals::block_all();
         let mut places = self.places.iter().filter_map(Mutex::try_lock);
@@ -110,22 +111,31 @@ impl Trails {
             recorder.buffers.trails.take();
             return;
         }
+
         if self.writer.is_none() {
             // The ring is obtained early, because many threads may take all others.
             self.writer = RingWriter::obtain(arena.clone());
         }
+
         let start = clock::monotonic_nanos();
         if !is_flush && start < self.paused_until {
             return;
         }
+
         let wanted = recorder.buffers.trails.take();
-        let Some(writer) = self.writer.as_mut().filter(|_| !wanted.is_empty()) else { return };
+        let Some(writer) = &mut self.writer else { return };
+        if wanted.is_empty() {
+            return;
+        }
+
         for found in Scan::new(recorder, dumped).find(&wanted) {
+            let Some(record) = Verbatim::record(&found.encoded) else { continue };
             // A record that the ring refuses stays in its buffer, for a later trigger.
-            if Verbatim::record(&found.encoded).is_some_and(|record| writer.push(&record).is_ok()) {
+            if writer.push(&record).is_ok() {
                 found.buffer.flag_as_shipped(found.position, found.ticks);
             }
         }
+
         let end = clock::monotonic_nanos();
         self.paused_until = end + (end - start) * PAUSE_FACTOR;
     }
@@ -192,12 +202,15 @@ impl<'a> Scan<'a> {
                 is_selected
             });
         }
+
         // An application may put the ID only on its errors. Such an error gets its thread's
         // records.
         let mut fallbacks = vec![None; self.recorder.used()];
         for (trail, has_records) in wanted.iter().zip(has_records) {
-            let buffer = trail.buffer.filter(|_| !has_records && trail.request.may_lack_records());
-            if let Some(until) = buffer.and_then(|index| fallbacks.get_mut(index)) {
+            if has_records || !trail.request.may_lack_records() {
+                continue;
+            }
+            if let Some(until) = trail.buffer.and_then(|index| fallbacks.get_mut(index)) {
                 *until = Some(trail.until).max(*until);
             }
         }
@@ -206,6 +219,7 @@ impl<'a> Scan<'a> {
                 self.search(index, &mut |record, ticks| ticks <= until && record.is_anonymous());
             }
         }
+
         sort::by_key(&mut self.found, |found| (found.ticks, found.buffer.at, found.position));
         self.found.dedup_by_key(|found| (found.buffer.at, found.position));
         self.found
@@ -216,10 +230,14 @@ impl<'a> Scan<'a> {
         let buffer = self.recorder.buffer(index);
         // A dump delivers the records below this position.
         let dumped = if buffer.is_handed_over() { u64::MAX } else { (self.dumped)(index) };
+
         buffer.for_each_record(&mut |position, recorded| {
             let time = slice::ticks_of(recorded.record).unwrap_or_default();
             let Some(candidate) = self.examiner.examine(&recorded) else { return };
-            if selects(&candidate, time & !SHIPPED) && time & SHIPPED == 0 && position >= dumped {
+
+            let is_selected = selects(&candidate, time & !SHIPPED);
+            let is_shipped = time & SHIPPED != 0 || position < dumped;
+            if is_selected && !is_shipped {
                 let encoded = self.examiner.encoded.clone();
                 self.found.push(Found { buffer, position, ticks: time, encoded });
             }

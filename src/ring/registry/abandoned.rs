@@ -5,10 +5,9 @@
 //! from its ring's tail. The thread keeps its rings, which keeps its records in order.
 //!
 //! Steps that cannot be undone in this way block signals: those that allocate, take a lock or
-//! change the thread's list of rings.
-//!
-//! Those steps are a thread's first record, a new call site, growing the arena, the shared ring's
-//! lock, each pause of a wait for room, and a call on the temporary stack.
+//! change the thread's list of rings. They are a thread's first record, a new call site, growing
+//! the arena, the shared ring's lock, each pause of a wait for room, and a call on the temporary
+//! stack.
 //!
 //! What a jump still costs:
 //!
@@ -39,14 +38,17 @@ pub fn recover() {
     recover_at(Vantage::here());
 }
 
+// Not inlined, so that a caller holds only the code that takes its vantage.
 #[inline(never)]
 pub(super) fn recover_at(vantage: Vantage) {
     scope::end_abandoned(vantage);
+
     let is_busy = cursor::has_mark(|mark| mark.is_set());
     // The restart concerns all cursors, so none may be in use.
     if is_busy && cursor::has_mark(|mark| mark.is_set() && !mark.is_abandoned(vantage)) {
         return;
     }
+
     THREAD_RINGS.with(|thread_rings| {
         thread_rings.end_abandoned_at(vantage, |thread_rings| restart(thread_rings));
         if is_busy && !thread_rings.is_borrowed() {

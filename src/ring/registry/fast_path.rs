@@ -59,6 +59,7 @@ impl Target {
         let severity = self.severity;
         let record = Record { severity, stream: StreamId(0), ticks: 0, key, attributes, body };
         let bytes = record.encoded_bytes();
+
         self.push(
             #[inline(always)]
             |grant| {

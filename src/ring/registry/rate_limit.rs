@@ -6,13 +6,14 @@
 //!
 //! Each severity is counted separately, and FATAL is never limited. Records without a site, such as
 //! those of Python's direct client, are limited only by a rule for their logger or by the command.
-//! About 8,000 sites can be active at a time.
+//! Up to [`BUCKETS`] sites can be active at a time.
 //!
 //! A suppressed call is not a loss for a flush. A summary record reports each site's count, at the
 //! site's own severity and with the attributes `suppressed` and `site`. A summary is written once
-//! ten calls have been suppressed, but at most once per interval. The interval is a minute, or the
-//! rate's period if that is longer. A smaller count is reported after ten intervals, or when the
-//! client closes. A crash loses the counts since the last summary.
+//! [`SUMMARY_CALLS_MIN`] calls have been suppressed, but at most once per interval. The interval is
+//! [`SUMMARY_INTERVAL_MIN`] windows, or the rate's period if that is longer. A smaller count is
+//! reported after [`WAITED_INTERVALS_MAX`] intervals, or when the client closes. A crash loses the
+//! counts since the last summary.
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicU8, AtomicU16, AtomicU64, Ordering};
@@ -102,6 +103,7 @@ impl Bucket {
         if self.age.fetch_add(1, Ordering::Relaxed).saturating_add(1) < self.period() {
             return self.calls.load(Ordering::Relaxed);
         }
+
         // Relaxed, both: as above.
         self.age.store(0, Ordering::Relaxed);
         self.calls.swap(0, Ordering::Relaxed)
@@ -203,21 +205,23 @@ impl RateLimiter {
         let key = site.key | 1;
         // Relaxed: counters. The table of tags publishes its own entries.
         let is_first = self.buckets[first].key.load(Ordering::Relaxed) == key;
-        let Some(index) = is_first.then_some(first).or_else(|| self.find(key)) else {
-            return true;
-        };
+        let found = if is_first { Some(first) } else { self.find(key) };
+        let Some(index) = found else { return true };
         let bucket = &self.buckets[index];
+
         // Relaxed: as above.
         let mut rate = bucket.rate.load(Ordering::Relaxed);
         if (rate >> 48) as u16 != site.limits_id {
             rate = bucket.look_up_rate(site);
         }
+
         let count = u64::from(rate as u32);
         // Relaxed: as above.
         let has_room = || bucket.calls.load(Ordering::Relaxed) < count;
-        if count == 0 || has_room() && bucket.calls.fetch_add(1, Ordering::Relaxed) < count {
+        if count == 0 || (has_room() && bucket.calls.fetch_add(1, Ordering::Relaxed) < count) {
             return true;
         }
+
         if bucket.site() == SiteTag::default() {
             // Relaxed, both: as above.
             bucket.severity.store(site.severity as u8, Ordering::Relaxed);
@@ -238,13 +242,19 @@ impl RateLimiter {
         let probes = (0..PROBES_MAX).map(|at| ((key >> 32) as usize + at) % BUCKETS);
         // Relaxed: see `admits`.
         let is_own = |index: &usize| self.buckets[*index].key.load(Ordering::Relaxed) == key;
-        let take = |index: &usize| {
+        if let Some(index) = probes.clone().find(is_own) {
+            return Some(index);
+        }
+
+        for index in probes {
             let obtain = |old: u64| (old == 0 || old == key).then_some(key);
-            let word = &self.buckets[*index].key;
+            let word = &self.buckets[index].key;
             // Relaxed: see `admits`.
-            word.fetch_update(Ordering::Relaxed, Ordering::Relaxed, obtain).is_ok()
-        };
-        probes.clone().find(is_own).or_else(|| probes.clone().find(take))
+            if word.fetch_update(Ordering::Relaxed, Ordering::Relaxed, obtain).is_ok() {
+                return Some(index);
+            }
+        }
+        None
     }
 
     /// Returns the number of each site's calls that were suppressed so far.
@@ -256,6 +266,7 @@ impl RateLimiter {
                 *counts.entry(bucket.site()).or_default() += count;
             }
         }
+
         // Counts move from the suppression counters to the buckets, so in this order none is read
         // twice.
         suppression::inspect(self.id, |index, count| {
@@ -278,6 +289,7 @@ impl RateLimiter {
             // Relaxed: see `admits`.
             self.buckets[index].unreported.fetch_add(count, Ordering::Relaxed);
         });
+
         for bucket in &self.buckets {
             let calls = bucket.end_window();
             // Relaxed: see `admits`.
@@ -288,6 +300,7 @@ impl RateLimiter {
                 }
                 continue;
             }
+
             let is_due = bucket.await_summary(count) || is_last;
             if is_due && summarize(bucket, count, ticks, log) {
                 bucket.start_pause();
@@ -297,6 +310,7 @@ impl RateLimiter {
                 bucket.unreported.fetch_add(count, Ordering::Relaxed);
             }
         }
+
         // A call that was suppressed before its bucket was reset may open a suppression counter at
         // any time.
         suppression::start_window();
@@ -331,10 +345,12 @@ fn summarize(
     let site = name_of(bucket.site());
     let plural = if count == 1 { "" } else { "s" };
     let text = format!("logdrive: site.rate_max suppressed {count} record{plural} from {site}");
+
     let mut fields = FieldsBuf::default();
     fields.push_as_string(SUPPRESSED_NAME.as_bytes(), Value::Unsigned(count));
     fields.push("suppressed", Value::Unsigned(count));
     fields.push("site", Value::String(site.as_bytes()));
+
     let body = Structured { fields: fields.fields(), time: None, text: text.as_bytes() };
     let severity = bucket.severity();
     log(&Record { severity, stream: StreamId(0), ticks, key: None, attributes: &[], body })

@@ -39,10 +39,11 @@ struct ThreadContext {
     /// The number of open scopes whose `all` is up to date.
     combined: usize,
     last_token: u64,
-    /// A cache of the attributes `thread.id` and `thread.name`, preceded by the value of
-    /// `fork::generation()` when they were read (0 if never). A fork changes that value, so the
-    /// child process reads them again.
-    identity: (u64, ContextBuf),
+    /// A cache of the attributes `thread.id` and `thread.name`.
+    identity: ContextBuf,
+    /// The value of `fork::generation()` when `identity` was read, or 0 if it never was. A fork
+    /// changes that value, so the child process reads it again.
+    identity_generation: u64,
 }
 
 #[derive(Default)]
@@ -57,8 +58,14 @@ struct OpenScope {
 
 impl ThreadContext {
     const fn new() -> Self {
-        let identity = (0, ContextBuf::new());
-        Self { scopes: Vec::new(), depth: 0, combined: 0, last_token: TOKEN_BLOCK - 1, identity }
+        Self {
+            scopes: Vec::new(),
+            depth: 0,
+            combined: 0,
+            last_token: TOKEN_BLOCK - 1,
+            identity: ContextBuf::new(),
+            identity_generation: 0,
+        }
     }
 
     /// Brings the combined attributes of all open scopes up to date.
@@ -85,11 +92,13 @@ impl ThreadContext {
             thread_end::call_at_end(Purpose::Rings, close_thread_rings);
             self.scopes.push(Default::default());
         }
+
         self.last_token += 1;
         if self.last_token.is_multiple_of(TOKEN_BLOCK) {
             // Relaxed: only uniqueness matters.
             self.last_token = NEXT_TOKEN_BLOCK.fetch_add(TOKEN_BLOCK, Ordering::Relaxed);
         }
+
         let scope = &mut self.scopes[self.depth];
         scope.token = self.last_token;
         scope.own.copy_from(fields);
@@ -97,6 +106,7 @@ impl ThreadContext {
             // A log call must not allocate.
             scope.all.reserve();
         }
+
         // SeqCst: an abandoned call must not leave an incomplete scope open.
         compiler_fence(Ordering::SeqCst);
         self.depth += 1;
@@ -107,23 +117,27 @@ impl ThreadContext {
     /// reallocating, so it is leaked.
     fn repair(&mut self) {
         self.combined = 0;
-        self.scopes.drain(self.depth..).for_each(std::mem::forget);
+        for scope in self.scopes.drain(self.depth..) {
+            std::mem::forget(scope);
+        }
     }
 
     #[inline(always)]
     fn lacks_identity(&self) -> bool {
-        self.identity.0 != fork::generation()
+        self.identity_generation != fork::generation()
     }
 
     #[cold]
     fn read_identity(&mut self) {
         let _blocked = signals::block_all();
         thread_end::call_at_end(Purpose::Rings, close_thread_rings);
-        let (mut fields, mut buffer) = (FieldsBuf::default(), [0; _]);
+
+        let mut fields = FieldsBuf::default();
+        let mut buffer = [0; _];
         fields.push("thread.id", Value::Unsigned(thread::current_id()));
         fields.push("thread.name", Value::String(thread::current_name(&mut buffer)));
-        self.identity.1.set(Fields::default(), fields.fields());
-        self.identity.0 = fork::generation();
+        self.identity.set(Fields::default(), fields.fields());
+        self.identity_generation = fork::generation();
     }
 }
 
@@ -184,7 +198,7 @@ pub(crate) fn with_context<T>(
         sends_thread,
         #[inline(always)]
         |context| {
-            let identity = if sends_thread { context.identity.1.fields().as_bytes() } else { &[] };
+            let identity = if sends_thread { context.identity.fields().as_bytes() } else { &[] };
             then(Section([bound.as_bytes(), context.fields().as_bytes(), identity]))
         },
     )

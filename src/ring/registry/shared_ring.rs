@@ -37,6 +37,7 @@ impl SharedRing {
         if freed == user.freed || !self.0.lock().as_ref().is_none_or(may_leave) {
             return None;
         }
+
         user.freed = freed;
         RingWriter::obtain(arena.clone())
     }
@@ -57,6 +58,7 @@ impl SharedRing {
         if shared.as_ref().is_none_or(RingWriter::is_closed) {
             *shared = RingWriter::obtain_shared(arena.clone());
         }
+
         let ring = shared.as_mut()?;
         let outcome = call(ring);
         user.position = ring.position();

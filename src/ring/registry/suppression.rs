@@ -51,6 +51,7 @@ impl Call {
         if windows == 0 {
             return false;
         }
+
         let stamp = self.stamp(epoch::peek(), windows);
         for counter in self.probes() {
             let state = counter.state();
@@ -105,7 +106,7 @@ impl Ticket {
             if state.is_open() && counter.is_for(self.call, self.stamp) {
                 return;
             }
-            if state.is_free() || state.is_open() && counter.is_inherited(self.stamp) {
+            if state.is_free() || (state.is_open() && counter.is_inherited(self.stamp)) {
                 return counter.rewrite(state, state.without_count(), self, owner);
             }
             if state.is_open() && counter.owner() == owner && counter.is_of(self.call.logger) {
@@ -276,11 +277,13 @@ impl SuppressionCounter {
                 backport::cold_path();
                 return false;
             }
+
             let next = state.0 + 1;
             // Release: the fields were read before any later rewrite. Relaxed: nothing is read.
             let exchanged =
                 self.state.compare_exchange(state.0, next, Ordering::Release, Ordering::Relaxed);
             let Err(current) = exchanged else { return true };
+
             backport::cold_path();
             state = State(current);
             if !state.has_version_of(seen) {
@@ -300,6 +303,7 @@ impl SuppressionCounter {
         if !self.replace(seen, kept.rewriting()) {
             return;
         }
+
         // Relaxed, all: see `SuppressionCounter`.
         self.logger.store(ticket.call.logger, Ordering::Relaxed);
         self.site.store(ticket.call.site.to_bits(), Ordering::Relaxed);
@@ -307,6 +311,7 @@ impl SuppressionCounter {
         // Relaxed, both: as above.
         self.limiter.store(owner.limiter, Ordering::Relaxed);
         self.bucket.store(owner.bucket, Ordering::Relaxed);
+
         // Release: pairs with `state`. It is no store, because the count may have been collected.
         self.state.fetch_xor(State::REWRITING | State::OPEN, Ordering::Release);
     }

@@ -41,6 +41,7 @@ impl Reserve {
             self.from = None;
             return Some(chunk);
         }
+
         if severity < Severity::Warn {
             return None;
         }
