@@ -66,11 +66,13 @@ pub(crate) fn unescape(literal: &str) -> Option<String> {
     if literal.starts_with('r') {
         return Some(literal.to_owned());
     }
-    let (mut text, mut rest) = (String::new(), literal.strip_prefix('"')?);
+
+    let mut text = String::new();
+    let mut rest = literal.strip_prefix('"')?;
     while let Some((before, escape)) = rest.split_once('\\') {
         text.push_str(before);
-        let code;
-        (code, rest) = match escape.split_at_checked(1)? {
+
+        let (code, after) = match escape.split_at_checked(1)? {
             ("x", after) => after.split_at_checked(2)?,
             ("u", after) => after.strip_prefix('{')?.split_once('}')?,
             ("\n", after) => ("", after.trim_ascii_start()),
@@ -78,6 +80,7 @@ pub(crate) fn unescape(literal: &str) -> Option<String> {
             (_, after) => ("20", after),
         };
         text.extend(u32::from_str_radix(&code.replace('_', ""), 16).ok().and_then(char::from_u32));
+        rest = after;
     }
     Some(text + rest)
 }
@@ -90,8 +93,9 @@ pub(crate) fn placeholders(mut format: &str) -> Option<Vec<Placeholder<'_>>> {
             format = &rest[2..];
             continue;
         }
-        let inside;
-        (inside, format) = rest.strip_prefix('{')?.split_once('}')?;
+
+        let (inside, after) = rest.strip_prefix('{')?.split_once('}')?;
+        format = after;
         let (id, spec) = inside.split_once(':').map_or((inside, None), |(id, it)| (id, Some(it)));
         found.push(Placeholder { id, spec });
     }
@@ -109,16 +113,26 @@ pub(crate) fn deferred_order(
     placeholders: &[Placeholder<'_>],
     names: &[&str],
 ) -> Option<Vec<usize>> {
-    let (mut order, mut implicit) = (Vec::new(), 0..);
+    let mut order = Vec::new();
+    let mut implicit = 0..;
     for placeholder in placeholders {
-        let id = placeholder.is_deferrable().then_some(placeholder.id)?;
-        order.push(match if id.is_empty() { implicit.next() } else { id.parse().ok() } {
-            Some(position) => names.get(position)?.is_empty().then_some(position)?,
+        if !placeholder.is_deferrable() {
+            return None;
+        }
+
+        let id = placeholder.id;
+        let position = if id.is_empty() { implicit.next() } else { id.parse().ok() };
+        let at = match position {
+            Some(position) if names.get(position)?.is_empty() => position,
+            Some(_) => return None,
             None => names.iter().position(|name| *name == id)?,
-        });
+        };
+        order.push(at);
     }
+
     let uses_all = (0..names.len()).all(|at| order.contains(&at));
-    (uses_all && names.is_sorted_by_key(|name| !name.is_empty())).then_some(order)
+    let has_positional_first = names.is_sorted_by_key(|name| !name.is_empty());
+    (uses_all && has_positional_first).then_some(order)
 }
 
 #[cfg(test)]

@@ -24,6 +24,7 @@ pub fn normalize(input: TokenStream) -> TokenStream {
             _ => continue,
         };
     }
+
     let mut tokens = tokens.into_iter();
     let next = tokens.next().map(ungroup).unwrap_or_default();
     next.into_iter().chain([group(Delimiter::Parenthesis, tokens)]).collect()
@@ -56,16 +57,21 @@ pub fn arrange(input: TokenStream) -> TokenStream {
     let mut parts = input.into_iter().map(ungroup);
     let [next, mut output, format] = std::array::from_fn(|_| parts.next().unwrap_or_default());
     let mut arguments: Vec<_> = parts.map(Argument::parse).collect();
-    let (given, literal) = (arguments.len(), literal(&format));
+    let given = arguments.len();
+
+    let literal = literal(&format);
     let text = literal.as_ref().and_then(|literal| format::unescape(&literal.to_string()));
     let placeholders = text.as_deref().and_then(format::placeholders);
     let span = literal.map_or_else(Span::call_site, |literal| literal.span());
+
+    // The variables that the format string captures become further arguments.
     for id in placeholders.iter().flatten().map(|placeholder| placeholder.id) {
         if format::is_name(id) && arguments.iter().all(|known| known.name != id) {
             let value = TokenTree::from(Ident::new_raw(id, span)).into();
             arguments.push(Argument { name: id.to_owned(), label: None, value });
         }
     }
+
     let names: Vec<_> = arguments.iter().map(|argument| argument.name.as_str()).collect();
     // Located at the argument, so that type errors point there.
     let variable = |at: usize| {
@@ -76,8 +82,10 @@ pub fn arrange(input: TokenStream) -> TokenStream {
         let function = Ident::new(function, variable(at).span());
         [Literal::string(names[at]).into(), function.into(), variable(at)]
     };
+
     let binding = |at: usize| [variable(at)].into_iter().chain(arguments[at].value.clone());
     output.extend([group(Delimiter::Parenthesis, format), list((0..names.len()).map(binding))]);
+
     let order = placeholders.as_ref().and_then(|it| format::deferred_order(it, &names));
     let placeholders = placeholders.unwrap_or_default();
     if let Some(order) = order.as_ref().filter(|_| placeholders.iter().all(|it| it.is_plain())) {
@@ -87,8 +95,10 @@ pub fn arrange(input: TokenStream) -> TokenStream {
             let displays = placeholders.iter().any(|it| it.id == names[at] && it.displays());
             value(at, if displays { "displayed" } else { "scalar_or_null" })
         });
+
         let passed = |at: usize| [variable(at)].into_iter().chain(arguments[at].label.clone());
         output.extend([list(named), list((0..given).map(passed))]);
+
         if let Some(order) = order {
             let checks = order.into_iter().zip(&placeholders).map(|(at, placeholder)| {
                 value(at, if placeholder.displays() { "is_scalar" } else { "is_unsigned" })
@@ -96,6 +106,7 @@ pub fn arrange(input: TokenStream) -> TokenStream {
             output.extend([list(checks)]);
         }
     }
+
     next.into_iter().chain([group(Delimiter::Parenthesis, output)]).collect()
 }
 
@@ -106,6 +117,7 @@ pub fn named_after(input: TokenStream) -> TokenStream {
     let mut tokens = input.into_iter();
     let option = tokens.next().map(ungroup).unwrap_or_default().to_string();
     let name = option.trim_matches('"').replace('.', "_");
+
     let rename = |token| match token {
         TokenTree::Ident(old) if old.to_string() == "NAME" => Ident::new(&name, old.span()).into(),
         other => other,

@@ -189,6 +189,7 @@ impl Header {
         let Some(bytes) = bytes.first_chunk::<HEADER_BYTES>() else {
             return Err(HeaderError::Truncated { bytes: bytes.len() });
         };
+
         let attributes = u16::from_be_bytes(take(bytes, ATTRIBUTES));
         let number = (attributes & CODEC_MASK) as u8;
         Ok(Header {
@@ -221,6 +222,7 @@ impl Header {
         if !usize::try_from(batch_length).is_ok_and(|length| length >= header_length) {
             return Err(HeaderError::Length { batch_length });
         }
+
         if self.attributes & LOG_APPEND_TIME != 0 {
             return Err(HeaderError::LogAppendTime);
         }
@@ -230,12 +232,14 @@ impl Header {
         if self.attributes & CONTROL != 0 {
             return Err(HeaderError::Control);
         }
+
         if record_count < 1 {
             return Err(HeaderError::RecordCount { record_count });
         }
         if last_offset_delta != record_count - 1 {
             return Err(HeaderError::LastOffsetDelta { last_offset_delta, record_count });
         }
+
         if producer_id >= 0 && self.producer_epoch < 0 {
             let producer_epoch = self.producer_epoch;
             return Err(HeaderError::ProducerEpoch { producer_id, producer_epoch });
@@ -274,6 +278,7 @@ pub fn bind(
     put(header, PRODUCER_ID, producer_id.to_be_bytes());
     put(header, PRODUCER_EPOCH, producer_epoch.to_be_bytes());
     put(header, BASE_SEQUENCE, base_sequence.to_be_bytes());
+
     let crc = checksum::combine(checksum::crc32c(&header[ATTRIBUTES..]), body_crc, body_bytes);
     put(header, CRC, crc.to_be_bytes());
     crc

@@ -48,6 +48,7 @@ impl PlainBatch {
             base_sequence: -1,
             record_count: self.record_count as i32,
         };
+
         let mut header = header.encode();
         bind(&mut header, crc32c(&self.body), self.body.len() as u32, -1, -1, -1);
         [&header[..], &self.body].concat()

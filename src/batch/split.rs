@@ -27,6 +27,7 @@ pub fn split(
     if record_count == 1 {
         return Ok(None);
     }
+
     let middle = record_count.div_ceil(2);
     let first = whole.cut(from_ref(&(0..middle)), &Rewrite::default(), compressor)?;
     let second = whole.cut(from_ref(&(middle..record_count)), &Rewrite::default(), compressor)?;

@@ -71,7 +71,8 @@ pub fn validate(
     scratch: &mut Vec<u8>,
 ) -> Result<Header, BatchError> {
     let decoded = Header::decode(header)?;
-    let (stated, actual) = (decoded.body_bytes(), body.len());
+    let stated = decoded.body_bytes();
+    let actual = body.len();
     if stated != actual {
         return Err(BatchError::Length { stated, actual });
     }
@@ -80,6 +81,7 @@ pub fn validate(
         return Err(BatchError::BaseOffset { base_offset });
     }
     verify_crc(header, body)?;
+
     match validation {
         Validation::Header => {}
         Validation::Records if decoded.codec == Codec::None => {

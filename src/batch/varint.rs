@@ -84,6 +84,7 @@ pub fn append(out: &mut Vec<u8>, zigzagged: u64) {
     }
 }
 
+// Not inlined, so that each inlined `append` holds only its fast path.
 #[inline(never)]
 fn append_long(out: &mut Vec<u8>, zigzagged: u64) {
     let mut bytes = [0; VARINT_BYTES_MAX];
@@ -131,11 +132,14 @@ fn read(input: &mut &[u8], bits: u32) -> Result<u64, VarintError> {
         _ => {
             // The copy lets `input` stay in registers.
             let mut rest = *input;
-            read_long(&mut rest, bits).inspect(|_| *input = rest)
+            let value = read_long(&mut rest, bits)?;
+            *input = rest;
+            Ok(value)
         }
     }
 }
 
+// Not inlined, so that each inlined `read` holds only its fast paths.
 #[inline(never)]
 fn read_long(input: &mut &[u8], bits: u32) -> Result<u64, VarintError> {
     let mut value = 0u64;
@@ -145,6 +149,7 @@ fn read_long(input: &mut &[u8], bits: u32) -> Result<u64, VarintError> {
         if shift >= bits || (bits - shift < 7 && part >> (bits - shift) != 0) {
             return Err(VarintError::Overflow { bits });
         }
+
         value |= part << shift;
         if byte & 0x80 == 0 {
             *input = &input[index + 1..];
@@ -152,6 +157,7 @@ fn read_long(input: &mut &[u8], bits: u32) -> Result<u64, VarintError> {
         }
         shift += 7;
     }
+
     if shift >= bits { Err(VarintError::Overflow { bits }) } else { Err(VarintError::Truncated) }
 }
 

@@ -31,6 +31,7 @@ impl Compressor {
     pub(super) fn compress(&mut self, records: &[u8], out: &mut Vec<u8>) -> Result<(), String> {
         self.deflate.reset();
         out.extend_from_slice(&MEMBER_HEADER);
+
         let mut consumed = 0;
         loop {
             out.reserve(GROW_BYTES);
@@ -45,6 +46,7 @@ impl Compressor {
                 Status::Ok | Status::BufError => {}
             }
         }
+
         let mut crc = Crc::new();
         crc.update(records);
         out.extend_from_slice(&crc.sum().to_le_bytes());

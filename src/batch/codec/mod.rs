@@ -191,6 +191,7 @@ impl Compressor {
         if let Some(level) = level {
             check_level(codec, level)?;
         }
+
         let level = level.unwrap_or(1);
         Ok(Self(match codec {
             Codec::None => State::None,
@@ -250,6 +251,7 @@ impl Compressor {
             State::Lz4(lz4) => lz4.compress(records, hints, out),
             State::Zstd(zstd) => zstd.compress(records, out),
         };
+
         result.map_err(|detail| {
             out.truncate(start);
             CompressError { codec: self.codec(), detail }
@@ -285,6 +287,7 @@ pub fn decompress(
         Codec::Lz4 => lz4::decompress(body, &mut output),
         Codec::Zstd => zstd::decompress(body, &mut output),
     };
+
     result.map_err(|error| {
         out.clear();
         match error {

@@ -56,6 +56,7 @@ impl<'a> CappedOutput<'a> {
             let zeroes = &ZEROES[..ZEROES.len().min(end - self.bytes.len())];
             self.bytes.extend_from_slice(zeroes);
         }
+
         let (window, fresh) = self.bytes.split_at_mut(start);
         let result = fill(window, fresh);
         self.bytes.truncate(start + *result.as_ref().unwrap_or(&0));
@@ -68,6 +69,7 @@ impl<'a> CappedOutput<'a> {
             let count = if room > 0 {
                 self.fill(room, |_, fresh| reader.read(fresh))
             } else {
+                // At the limit, one more byte tells whether the input exceeds it.
                 reader.read(&mut [0])
             };
             match count {

@@ -31,6 +31,7 @@ impl Compressor {
         out.extend_from_slice(&XERIAL_MAGIC);
         out.extend_from_slice(&XERIAL_VERSION.to_be_bytes());
         out.extend_from_slice(&XERIAL_VERSION.to_be_bytes());
+
         for input in records.chunks(CHUNK_BYTES) {
             let length =
                 self.encoder.compress(input, &mut self.chunk).map_err(|error| error.to_string())?;
@@ -45,12 +46,13 @@ pub(super) fn decompress(body: &[u8], output: &mut CappedOutput<'_>) -> Result<(
     let Some(framed) = body.strip_prefix(&XERIAL_MAGIC) else {
         return decompress_block(body, output);
     };
-    let (version, mut rest) = split_u32(framed)?;
-    let compatible;
-    (compatible, rest) = split_u32(rest)?;
+
+    let (version, rest) = split_u32(framed)?;
+    let (compatible, mut rest) = split_u32(rest)?;
     if version < XERIAL_VERSION || compatible > XERIAL_VERSION {
         return Err(Failure::damaged(format_args!("xerial version {version}/{compatible}")));
     }
+
     while !rest.is_empty() {
         let (length, behind) = split_u32(rest)?;
         let Some((chunk, behind)) = behind.split_at_checked(length as usize) else {
@@ -76,10 +78,11 @@ fn decompress_block(block: &[u8], output: &mut CappedOutput<'_>) -> Result<(), F
     if stated > output.remaining() {
         return Err(Failure::LimitExceeded);
     }
+
     output
         .fill(stated, |_, fresh| Decoder::new().decompress(block, fresh))
-        .map(|_| ())
-        .map_err(Failure::damaged)
+        .map_err(Failure::damaged)?;
+    Ok(())
 }
 
 fn split_u32(bytes: &[u8]) -> Result<(u32, &[u8]), Failure> {

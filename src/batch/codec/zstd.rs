@@ -35,6 +35,7 @@ impl Compressor {
         out.reserve(compress_bound(records.len()));
         let mut tail = Cursor::new(out);
         tail.set_position(start);
+
         match self.context.compress2(&mut tail, records) {
             Ok(_) => Ok(()),
             Err(code) => Err(get_error_name(code).to_owned()),
@@ -47,6 +48,7 @@ pub(super) fn decompress(body: &[u8], output: &mut CappedOutput<'_>) -> Result<(
     if body.is_empty() {
         return Err(Failure::damaged("it is empty"));
     }
+
     let mut decoder = Decoder::with_buffer(body).map_err(Failure::damaged)?.single_frame();
     decoder.window_log_max(WINDOW_LOG_MAX).map_err(Failure::damaged)?;
     output.read_to_end(&mut decoder)?;

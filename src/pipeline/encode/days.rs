@@ -25,6 +25,7 @@ impl<'a> OtherDays<'a> {
     }
 
     /// Keeps an encoded record if it is from another day, and returns whether it did.
+    // Not inlined, so that the encoder's loop stays small for outputs without daily indices.
     #[inline(never)]
     pub(crate) fn take(&mut self, encoded: Encoded<'a>) -> bool {
         let Some(time) = record::time_of(encoded.record) else { return false };
@@ -33,6 +34,7 @@ impl<'a> OtherDays<'a> {
         if day == self.calibration.wall_nanos / NANOS_PER_DAY || !has_room {
             return false;
         }
+
         self.by_day.get_or_insert_default(day).push(encoded);
         true
     }

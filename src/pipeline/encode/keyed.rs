@@ -34,6 +34,7 @@ impl<'a> Keyed<'a> {
         let Some((stream, key)) = record::stream_and_key(encoded.record) else { return false };
         let counts = self.counts.get_or_insert_with(|| metadata.partition_counts());
         let Some(Some(count)) = counts.get(usize::from(stream.0)) else { return false };
+
         self.partitions_max = self.partitions_max.max(count.get());
         self.order.push(u64::from(partition_of(key, *count)) << 32 | self.records.len() as u64);
         self.records.push(encoded);
@@ -76,12 +77,14 @@ fn counting_sort(entries: &[u64], partitions: usize) -> Vec<u64> {
     for entry in entries {
         positions[(entry >> 32) as usize] += 1;
     }
+
     let mut start = 0;
     for position in &mut positions {
         let count = *position;
         *position = start;
         start += count;
     }
+
     let mut sorted = vec![0; entries.len()];
     for entry in entries {
         let position = &mut positions[(entry >> 32) as usize];

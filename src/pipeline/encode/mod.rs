@@ -147,7 +147,8 @@ impl SealedGroup {
             positions: &self.positions,
             batches: &self.spool_batches(topics),
         };
-        writer.commit(&group).map(|_committed| ())
+        writer.commit(&group)?;
+        Ok(())
     }
 
     /// Returns the header and the body of each batch, in the order of their record numbers.
@@ -290,6 +291,7 @@ impl Encoder {
         let level = settings.batch.codec_level.map(u32::cast_signed);
         let codec = settings.batch.codec;
         let compressor = Compressor::new(codec, level)?;
+
         let mut origin = FieldsBuf::default();
         if settings.sends_types() {
             if let Some(name) = host::own_name() {
@@ -299,9 +301,11 @@ impl Encoder {
                 origin.push(PROCESS_ID, Value::Unsigned(pid.into()));
             }
         }
+
         let mut mapping =
             Box::new(RecordMapper::new(&settings.batch, origin.fields(), settings.target.scheme));
         mapping.use_lines_of(&settings, pid);
+
         let ratio = if codec == Codec::None { 1.0 } else { RATIO_AT_START };
         let own_origin = prepare::origin(&settings);
         let mut encoder = Self {
@@ -332,6 +336,7 @@ impl Encoder {
         if origin.is_empty() || self.settings.target.scheme.name != RECEIVERS.name {
             return;
         }
+
         let origin: Arc<[u8]> = origin.as_bytes().into();
         for open in &mut self.open {
             open.builder.set_origin(Some(origin.clone()));
@@ -370,11 +375,13 @@ impl Encoder {
         // Each partition's share of a slice needs a header that identifies its records. Larger
         // slices spread that cost over more records.
         let spread = spread.max(self.keyed_partitions / PARTITIONS_PER_BATCH);
+
         let stored = group.stored_bytes();
         let storable =
             slice.bytes() as u64 * (self.settings.spool.segment_bytes * 3 / 10) / stored.max(1);
         let memory = SPREAD_BYTES_MAX / self.settings.batch.workers as usize;
         let memory = memory.min(self.arena_bytes / 4);
+
         self.spread_bytes =
             self.raw_batch_bytes().saturating_mul(spread).min(storable as usize).min(memory);
     }
@@ -391,6 +398,7 @@ impl Encoder {
     fn reset(&mut self) {
         self.keyed_partitions = 0;
         self.mapping.begin_slice();
+
         let mut room = BUILDER_BYTES_MAX;
         for index in self.used {
             let open = &mut self.open[index];
@@ -468,8 +476,11 @@ impl Encoder {
             let reader = reader.with_sites(self.stored_sites.clone(), self.settings.sends_types());
             Box::new(reader.with_locations(self.settings.sends_location()))
         });
+
         let mut other_days = self.is_dated.then(|| OtherDays::new(ticket.calibration));
         let mut keyed = self.topic_metadata.partitions_by_key().then(Keyed::default);
+
+        // Records of other days, and keyed ones, are set aside and appended after the rest.
         let sets_aside = other_days.is_some() || keyed.is_some();
         for encoded in slice.iter() {
             let is_set_aside = sets_aside
@@ -479,15 +490,18 @@ impl Encoder {
                 self.push(encoded, &mut reader, &mut group)?;
             }
         }
+
         if let Some(keyed) = keyed {
             self.keyed_partitions = keyed.partitions_max();
             self.push_all(&mut keyed.into_sorted(), &mut reader, &mut group)?;
         }
         self.seal_all(&mut group)?;
+
         for day in other_days.into_iter().flat_map(OtherDays::into_days) {
             self.push_all(&mut day.into_iter(), &mut reader, &mut group)?;
             self.seal_all(&mut group)?;
         }
+
         self.reader = Some(reader);
         self.site_counter.end_slice();
         self.update_slice_size(slice, &group);
@@ -504,6 +518,7 @@ impl Encoder {
         Ok(())
     }
 
+    // Not inlined, so that its callers share one copy of the inlined `push`.
     #[inline(never)]
     fn push_all(
         &mut self,
@@ -535,6 +550,7 @@ impl Encoder {
         }
     }
 
+    // Not inlined, so that the loop over the usual calls stays small.
     #[inline(never)]
     fn push_other(
         &mut self,
@@ -545,6 +561,7 @@ impl Encoder {
         if self.writes_placeholders {
             return self.push_placeholder(group);
         }
+
         let is_pushed = match Call::parse(encoded.record) {
             Some(call) => self.push_call(&call, encoded, reader, group)?,
             None => !encoded.context.fields.is_empty() && self.push_in_context(encoded, group)?,
@@ -564,6 +581,7 @@ impl Encoder {
         if usize::from(call.stream.0) >= STREAMS_MAX {
             return Ok(false);
         }
+
         let index = self.batch_index(call.stream, call.key);
         self.make_room(index, record.len() + context.fields.len(), group)?;
         let open = &mut self.open[index];
@@ -572,6 +590,7 @@ impl Encoder {
         let pushed =
             self.mapping.push_call(&mut open.builder, call, context, reader.sites(), calibration);
         let Some(message_bytes) = pushed else { return Ok(false) };
+
         self.site_counter.count_call(call, open.builder.raw_bytes() - bytes_before);
         open.severity_max = open.severity_max.max(call.severity as u8);
         group.bytes_in += message_bytes as u64;
@@ -590,6 +609,7 @@ impl Encoder {
             Ok(view) if usize::from(view.stream.0) < STREAMS_MAX => view,
             Ok(_) | Err(_) => return Ok(false),
         };
+
         let index = self.batch_index(view.stream, view.key);
         self.make_room(index, record.len() + context.fields.len(), group)?;
         let open = &mut self.open[index];
@@ -598,6 +618,7 @@ impl Encoder {
         if self.mapping.push_in_context(&mut open.builder, &view, context, calibration).is_none() {
             return Ok(false);
         }
+
         let appended = open.builder.raw_bytes() - bytes_before;
         self.site_counter.count(record, &view, context.fields, appended);
         open.severity_max = open.severity_max.max(view.severity as u8);
@@ -606,6 +627,7 @@ impl Encoder {
     }
 
     /// Appends any record, after `reader` has formatted and redacted it.
+    // Not inlined, so that the loop over the usual calls stays small.
     #[inline(never)]
     fn push_read(
         &mut self,
@@ -647,6 +669,7 @@ impl Encoder {
     ) -> Result<usize, EncodeError> {
         let index = self.batch_index(record.stream, record.key);
         self.make_room(index, bytes, group)?;
+
         let open = &mut self.open[index];
         open.severity_max = open.severity_max.max(record.severity as u8);
         let bytes_before = open.builder.raw_bytes();
@@ -666,6 +689,7 @@ impl Encoder {
         if self.open[index].has_room(bytes) {
             return Ok(());
         }
+
         backport::cold_path();
         if !self.open[index].builder.is_empty() {
             return self.seal(index, group);
@@ -675,18 +699,21 @@ impl Encoder {
     }
 
     /// Sets the size limit of the batch at `index` for the slice with this `ticket`.
+    // Not inlined: it runs once per batch, and `make_room` once per record.
     #[inline(never)]
     fn begin_batch(&mut self, index: usize, ticket: Ticket) {
         let stream = StreamId((index % STREAMS_MAX) as u16);
         let limit = self.topic_metadata.stream_bytes_max(stream);
         let bytes = limit.min(self.settings.batch.bytes as usize);
         let mut raw_bytes_max = if ticket.compresses { self.raw_bytes_for(bytes) } else { bytes };
+
         let is_deferred = index >= STREAMS_MAX && self.topic_metadata.defers_compression(stream);
         if is_deferred {
             // An uncompressed batch must stay within the limits too, or it would be split.
             let stored_bytes_max = limit.min(self.settings.batch.bytes_max as usize) / 4 * 3;
             raw_bytes_max = raw_bytes_max.min(stored_bytes_max);
         }
+
         let compresses = ticket.compresses && !is_deferred;
         let codec = if compresses { self.compressor.codec() } else { Codec::None };
         self.open[index].builder.prepare_for(codec);
@@ -707,22 +734,26 @@ impl Encoder {
         let compresses = group.ticket.compresses && !self.defers_compression(index, group);
         let open = &mut self.open[index];
         open.sealed_bytes += open.builder.raw_bytes();
+
         let identity = BatchIdentity {
             instance: group.ticket.instance,
             batch: group.ticket.number * BATCHES_PER_GROUP_MAX + group.batches.len() as u64,
             first_record: group.ticket.first_record + group.records,
             record_count: open.builder.record_count(),
         };
+
         let raw_bytes = open.builder.raw_bytes();
         let mut body = self.spare_bodies.pop().unwrap_or_default();
         let copier = &mut Compressor::none();
         let compressor = if compresses { &mut self.compressor } else { copier };
         let sealed = open.builder.seal(&identity, compressor, &mut body)?;
         let severity_max = std::mem::take(&mut open.severity_max);
+
         if compressor.codec() != Codec::None {
             let ratio = raw_bytes as f64 / (body.len().max(1)) as f64;
             self.ratio += (ratio.clamp(1.0, 32.0) - self.ratio) * RATIO_WEIGHT;
         }
+
         group.records += u64::from(sealed.record_count);
         let batch = SealedBatch { stream, partition, severity_max, identity, sealed, body };
         self.add(batch, group)
@@ -753,6 +784,7 @@ impl Encoder {
             }
             return Ok(());
         }
+
         group.bytes_out += bytes as u64;
         group.batches.push(batch);
         Ok(())

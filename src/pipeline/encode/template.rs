@@ -26,6 +26,7 @@ pub(crate) fn attribute<'a>(
     if choice == Template::None {
         return None;
     }
+
     let format = record.format.or_else(|| match record.fields().get(TEMPLATE_NAME)? {
         Value::String(format) => Some(format),
         _ => None,

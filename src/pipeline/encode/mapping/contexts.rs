@@ -64,12 +64,14 @@ impl Contexts {
     ) {
         let index = number as usize;
         self.headers.resize(self.headers.len().max(index + 1), None);
+
         // Alternating severities must not add a copy for each record.
         if let Some(replaced) = &self.headers[index]
             && replaced.bytes.end == self.header_bytes.len()
         {
             self.header_bytes.truncate(replaced.bytes.start);
         }
+
         let start = self.header_bytes.len();
         self.header_bytes.extend_from_slice(headers.bytes);
         let bytes = start..self.header_bytes.len();
@@ -87,6 +89,7 @@ impl Contexts {
         if context.fields.is_empty() {
             return Some((ShapeId::NONE, Inherited::default()));
         }
+
         let index = context.number as usize;
         if index == 0 || matches!(self.resolved.get(index), None | Some(Resolved::Unknown)) {
             self.resolve(context, plans, screen);
@@ -95,6 +98,7 @@ impl Contexts {
         Some((*shape, Inherited { words: self.words.get(words.clone())?, bytes: context.fields }))
     }
 
+    // Not inlined: most records use a context that is already resolved.
     #[inline(never)]
     fn resolve(&mut self, context: Shared<'_>, plans: &mut Plans, screen: Option<&Screen>) {
         let index = context.number as usize;
@@ -104,6 +108,7 @@ impl Contexts {
         {
             self.words.truncate(words.start);
         }
+
         let may_have_secret = screen.is_some_and(|screen| screen.may_match(context.fields));
         let Some(fields) = context::parse(context.fields).filter(|_| !may_have_secret) else {
             self.resolved[index] = Resolved::Unplanned;
@@ -113,6 +118,7 @@ impl Contexts {
             self.resolved[index] = Resolved::Unknown;
             return;
         };
+
         let start = self.words.len();
         append_words(&mut self.words, fields);
         self.resolved[index] = Resolved::Planned(shape, start..self.words.len());

@@ -49,6 +49,7 @@ impl Converter {
             let keeps_common = !self.resource.common().any(is_overridden);
             return keeps_common.then(|| fields.to_strings(&mut self.strings));
         }
+
         if resource::has_reserved(fields) {
             return None;
         }
@@ -97,9 +98,9 @@ impl Headers {
     #[inline]
     pub(super) fn has_nanos(&self, time: Time, nanos: u64) -> bool {
         self.has_nanos
-            || self.converter.stores_types
+            || (self.converter.stores_types
                 && matches!(time, Time::WallNanos(_))
-                && !nanos.is_multiple_of(NANOS_PER_MILLI)
+                && !nanos.is_multiple_of(NANOS_PER_MILLI))
     }
 
     /// Returns whether the attributes `fields` are empty or equal to those of the previous record
@@ -124,6 +125,7 @@ impl Headers {
             (header, variable.map(|variable| Placeholder::Value(variable, Form::Text)))
         });
         let time = variant.has_nanos.then_some(((TIME_HEADER, None), Some(Placeholder::Nanos)));
+
         out.message(outline);
         compile_headers(out, variant.severity, &Vec::from_iter(time.into_iter().chain(own)));
     }
@@ -145,6 +147,7 @@ impl Headers {
             (false, false) if is_repeated => self.repeated(fields, Some(record.severity)),
             _ => return self.push_unique(builder, record, fields, nanos, is_repeated),
         };
+
         let timestamp_ms = millis(nanos);
         let key = record.key;
         if key.is_none() {
@@ -168,6 +171,7 @@ impl Headers {
     ///
     /// `is_repeated` is true if `fields` are the previous record's attributes, so that the cached
     /// headers for those can still be used.
+    // Not inlined, so that the path for cached headers stays small.
     #[inline(never)]
     fn push_unique(
         &mut self,
@@ -188,6 +192,7 @@ impl Headers {
                 None => (self.converter.all(fields), None),
             }
         };
+
         let mut digits = itoa::Buffer::new();
         let time = has_nanos.then(|| (TIME_HEADER, Some(digits.format(nanos).as_bytes())));
         let headers = severity_of(record.severity).chain(time).chain(headers_of(own));

@@ -54,10 +54,12 @@ impl Lines {
         let attributes = self.strings.fields();
         self.formatter
             .compile(out, &Pattern { outline, attributes, shows_nanos, severity, pid })?;
+
         compile_constant_headers(out, headers(severity));
         Some(())
     }
 
+    // Not inlined, so that `RecordMapper::push` stays small for the other formats.
     #[inline(never)]
     pub(super) fn push(
         &mut self,
@@ -78,6 +80,7 @@ impl Lines {
             message: record.body,
             attributes: key.into_iter().chain(strings.clone()),
         });
+
         let timestamp_ms = millis(nanos);
         if !resource::has_reserved(fields) {
             return builder.push_plain(timestamp_ms, line, &self.headers[record.severity as usize]);

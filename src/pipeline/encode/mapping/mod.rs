@@ -76,6 +76,7 @@ enum Layout {
 }
 
 impl Layout {
+    // Not inlined, so that its frame does not add to its caller's on the application's stack.
     #[inline(never)]
     fn new(settings: &BatchSettings, origin: Fields<'_>, scheme: &Scheme) -> Self {
         let stores_types = scheme.makes_documents;
@@ -122,18 +123,21 @@ impl RecordMapper {
 
     /// Makes a new mapping store finished lines, as far as the destination of `settings` has them.
     /// `pid` is the logging process, if known.
+    // Not inlined for the same reason as `Layout::new`.
     #[inline(never)]
     pub(crate) fn use_lines_of(&mut self, settings: &Settings, pid: Option<u32>) {
         let local = &settings.local;
         if settings.writes_adapter_lines() {
             self.adapter_lines = Some(Box::new(AdapterLines::new()));
         }
+
         // The colours of a terminal depend on the process that writes to it.
         let is_terminal = local.stream.is_some_and(|stream| stream.is_terminal());
         let Some(layout) = &local.compiled_layout else { return };
         if local.place.is_none() || is_terminal {
             return;
         }
+
         let formatter = Formatter::new(layout.clone(), &local.zone, false);
         let resource = Resource::new(&settings.batch, Fields::default());
         let shows_nanos = settings.batch.timestamps == Timestamps::Nanoseconds;
@@ -152,6 +156,7 @@ impl RecordMapper {
         if !self.wraps_notices {
             return message.to_vec();
         }
+
         let mut object = br#"{"message":"#.to_vec();
         json::write_string(&mut object, message);
         object.push(b'}');
@@ -182,13 +187,17 @@ impl RecordMapper {
             return None;
         }
         if !call.context.is_empty() {
-            context.fields.is_empty().then_some(())?;
+            if !context.fields.is_empty() {
+                return None;
+            }
             context = Shared { number: 0, fields: call.context.as_bytes() };
         }
+
         let (shape, inherited) =
             self.contexts.get(context, &mut self.plans, self.screen.as_ref())?;
         let nanos = wall_nanos(call.time, calibration);
         let variant = self.layout.variant(call.severity, call.time, nanos, shape);
+
         let index = call.index;
         let layout = &mut self.layout;
         let screen = self.screen.as_ref();
@@ -209,6 +218,7 @@ impl RecordMapper {
             add_constant_template(&mut outline, template, format)?;
             layout.compile(&outline, variant)
         };
+
         let (plan, variable) = self.plans.of_call(call, variant, sites, compile)?;
         let rendered = self.renderer.call(plan, call, variable, inherited, nanos)?;
         if let Some(screen) = &self.screen {
@@ -217,6 +227,7 @@ impl RecordMapper {
                 return None;
             }
         }
+
         builder.push_rendered(millis(nanos), call.key.filter(|_| !plan.omits_key), &rendered);
         Some(rendered.message_bytes)
     }
@@ -242,6 +253,7 @@ impl RecordMapper {
         self.render_in_context(builder, record, context, calibration)
     }
 
+    // Not inlined, so that the path for cached headers stays small.
     #[inline(never)]
     fn render_in_context(
         &mut self,
@@ -255,16 +267,20 @@ impl RecordMapper {
         if screen.is_some_and(|it| it.may_match(fields.as_bytes()) || it.may_match(record.body)) {
             return None;
         }
+
         let (shape, inherited) = self.contexts.get(context, &mut self.plans, screen)?;
         if self.adapter_lines.is_some() && GivenLine::of(fields, record.body).is_some() {
             // The line of an adapter's formatter shows no context.
             self.push(builder, record, calibration);
             return Some(());
         }
+
         // A template follows the context, but comes from the record's own attributes.
-        if self.template != Template::None || record.key.is_some() && !self.layout.plans_keys() {
+        let needs_key_shown = record.key.is_some() && !self.layout.plans_keys();
+        if self.template != Template::None || needs_key_shown {
             return None;
         }
+
         let nanos = wall_nanos(record.time(), calibration);
         let variant = self.layout.variant(record.severity, record.time(), nanos, shape);
         let compile = || {
@@ -275,6 +291,7 @@ impl RecordMapper {
         let plan = self.plans.of_shape(fields, variant, compile)?;
         let rendered = self.renderer.shaped(plan, record.body, fields, inherited, nanos)?;
         builder.push_rendered(millis(nanos), record.key, &rendered);
+
         // Redaction and an adapter's lines must look at each message.
         let keeps_message = matches!(self.layout, Layout::Headers(_))
             && self.screen.is_none()
@@ -299,10 +316,12 @@ impl RecordMapper {
         if is_notice(record) {
             return self.push_notice(builder, record, nanos);
         }
+
         let fields = match self.template {
             Template::None => record.fields(),
             choice => add_template(&mut self.with_template, choice, record),
         };
+
         let is_repeated = self.layout.repeats(fields);
         if !is_repeated && (record.key.is_none() || self.layout.plans_keys()) {
             let variant = self.layout.variant(record.severity, record.time(), nanos, ShapeId::NONE);
@@ -314,12 +333,14 @@ impl RecordMapper {
                 return builder.push_rendered(millis(nanos), record.key, &rendered);
             }
         }
+
         let Some(line) = GivenLine::of(fields, record.body) else {
             return self.layout.push(builder, record, fields, nanos, is_repeated);
         };
         if let Some(lines) = &mut self.adapter_lines {
             return lines.push(builder, record.severity, line, nanos);
         }
+
         self.without_line.clear();
         for (name, value) in fields.filter(|(name, _)| !is_of_line(name)) {
             self.without_line.push(name, value);
@@ -417,6 +438,7 @@ fn compile_headers(
     let count = 1 + others.len();
     out.end_value(count);
     varint::append(&mut out.constant, varint::zigzag_length(count));
+
     let severity = severity_of(severity).map(|header| (header, None));
     for ((name, value), placeholder) in severity.chain(others.iter().copied()) {
         append_nullable(&mut out.constant, Some(name));
@@ -455,6 +477,7 @@ fn add_constant_template(
 ///
 /// The added attribute comes last and replaces any other of that name. `out` is the buffer for the
 /// result.
+// Not inlined, so that `RecordMapper::push` stays small without the `template` option.
 #[inline(never)]
 fn add_template<'a>(
     out: &'a mut FieldsBuf,
@@ -465,6 +488,7 @@ fn add_template<'a>(
     let Some((name, template)) = template::attribute(choice, record, &mut digits) else {
         return record.fields();
     };
+
     out.clear();
     for (own, value) in record.fields().filter(|(own, _)| *own != name) {
         out.push(own, value);
@@ -494,6 +518,7 @@ impl Documents {
         }))
     }
 
+    // Not inlined, so that `RecordMapper::push` stays small for the other formats.
     #[inline(never)]
     fn push(
         &mut self,
@@ -508,16 +533,19 @@ impl Documents {
         } else {
             self.resource.split(fields)
         };
+
         let severity = Some(record.severity.name().as_bytes());
         self.document.clear();
         let entry = Entry { nanos, severity, text: record.body, fields, resource };
         self.encoder.write(&mut self.document, &entry);
+
         let timestamp_ms = millis(nanos);
         let key = record.key;
         if is_ordinary && key.is_none() {
             let headers = &self.severities[record.severity as usize];
             return builder.push_plain(timestamp_ms, &self.document, headers);
         }
+
         // A loss report is a header in every format.
         let reserved = fields.filter_map(|(name, value)| match value {
             Value::String(value) if is_reserved(name) => Some((name, Some(value))),

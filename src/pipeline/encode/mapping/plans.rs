@@ -121,9 +121,11 @@ impl Plans {
         if count != call.words.len() {
             return None;
         }
+
         if let Some(at) = site.variants.position(variant) {
             return Some((site.variants.plans[at].1.as_ref()?, variable));
         }
+
         backport::cold_path();
         let variants = if site.variants.plans.len() < SITE_PLANS_MAX {
             &mut site.variants
@@ -158,11 +160,8 @@ impl Plans {
         compile: impl FnOnce() -> Option<Plan>,
     ) -> Option<&Plan> {
         let tag = variant.context.tag(None);
-        self.shapes.get_tagged(tag, &[fields], Variants::default).get(
-            variant,
-            &mut self.budget,
-            compile,
-        )
+        let variants = self.shapes.get_tagged(tag, &[fields], Variants::default);
+        variants.get(variant, &mut self.budget, compile)
     }
 
     /// Discards all cached plans if the cache is full and many records (`MISSES_MAX`) have had to
@@ -200,13 +199,15 @@ impl Variants {
         budget: &mut Budget,
         compile: impl FnOnce() -> Option<Plan>,
     ) -> Option<&Plan> {
-        if !std::mem::replace(&mut self.is_seen, true) {
+        if !self.is_seen {
+            self.is_seen = true;
             return None;
         }
         if budget.bytes >= PLAN_BYTES_MAX {
             budget.misses = budget.misses.saturating_add(1);
             return None;
         }
+
         let plan = compile();
         budget.bytes += plan.as_ref().map_or(size_of::<Plan>(), Plan::bytes);
         self.plans.reserve_exact(1);

@@ -40,13 +40,14 @@ pub(super) fn add_defaults<'a>(
 
 impl Resource {
     pub(super) fn new(settings: &BatchSettings, origin: Fields<'_>) -> Self {
-        let [mut common, own, merged] = [(); 3].map(|()| FieldsBuf::unbounded());
+        let mut common = FieldsBuf::unbounded();
         for (name, value) in settings.common_attributes() {
             common.push(name, Value::String(value.as_bytes()));
         }
         let configured = common.fields().count();
         add_defaults(&mut common, origin);
-        Self { common, configured, own, merged }
+
+        Self { common, configured, own: FieldsBuf::unbounded(), merged: FieldsBuf::unbounded() }
     }
 
     #[inline]
@@ -61,6 +62,7 @@ impl Resource {
     pub(super) fn split(&mut self, fields: Fields<'_>) -> (Fields<'_>, Fields<'_>) {
         self.own.clear();
         self.merged.clear();
+
         let typed = fields.get(TYPED_NAME);
         let mut inherited = usize::MAX;
         for (name, value) in fields {
@@ -80,6 +82,7 @@ impl Resource {
                 _ => self.own.push(name, value),
             }
         }
+
         add_defaults(&mut self.merged, self.common.fields().take(inherited));
         (self.own.fields(), self.merged.fields())
     }
