@@ -93,6 +93,7 @@ impl Clock {
                 std::hint::spin_loop();
             }
         }
+
         Self { source, start, start_ticks }
     }
 
@@ -149,6 +150,7 @@ impl Clock {
     pub fn calibrate(&self) -> Calibration {
         let (ticks, (elapsed, wall_nanos)) =
             read_with_ticks(|| self.ticks(), || (self.moment(), self.wall_nanos()));
+
         let nanos_per_tick = match self.source {
             TickSource::Monotonic => 1 << 32,
             TickSource::TimeStampCounter => {
@@ -187,11 +189,29 @@ pub(crate) fn monotonic_nanos() -> u64 {
 /// It makes several attempts and keeps the quickest, because a preemption between the two calls
 /// would shift timestamps and distort the measured tick rate.
 fn read_with_ticks<T>(ticks: impl Fn() -> u64, read: impl Fn() -> T) -> (u64, T) {
-    let [first, others @ ..] = [(); READINGS].map(|()| {
-        let (before, value) = (ticks(), read());
-        (ticks().wrapping_sub(before), (before, value))
-    });
-    others.into_iter().fold(first, |best, next| if next.0 < best.0 { next } else { best }).1
+    let mut best = Reading::take(&ticks, &read);
+    for _ in 1..READINGS {
+        let next = Reading::take(&ticks, &read);
+        if next.duration_ticks < best.duration_ticks {
+            best = next;
+        }
+    }
+    (best.ticks, best.value)
+}
+
+/// One attempt of [`read_with_ticks`].
+struct Reading<T> {
+    ticks: u64,
+    value: T,
+    duration_ticks: u64,
+}
+
+impl<T> Reading<T> {
+    fn take(ticks: impl Fn() -> u64, read: impl Fn() -> T) -> Self {
+        let before = ticks();
+        let value = read();
+        Self { ticks: before, value, duration_ticks: ticks().wrapping_sub(before) }
+    }
 }
 
 /// Milliseconds since 1970, displayed in RFC 3339 format in UTC: `2026-11-20T11:15:55.123Z`.
@@ -222,7 +242,9 @@ fn write_seconds(f: &mut fmt::Formatter<'_>, seconds: i64) -> fmt::Result {
     const DAY_SECONDS: i64 = 86_400;
     let (year, month, day) = civil_date(seconds.div_euclid(DAY_SECONDS));
     let seconds = seconds.rem_euclid(DAY_SECONDS);
-    let (hour, minute, second) = (seconds / 3600, seconds / 60 % 60, seconds % 60);
+    let hour = seconds / 3600;
+    let minute = seconds / 60 % 60;
+    let second = seconds % 60;
     write!(f, "{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}")
 }
 
@@ -231,21 +253,32 @@ fn write_seconds(f: &mut fmt::Formatter<'_>, seconds: i64) -> fmt::Result {
 pub fn parse_rfc3339(text: &[u8]) -> Option<u64> {
     let number = |range: std::ops::Range<usize>| -> Option<i64> {
         let digits = std::str::from_utf8(text.get(range)?).ok()?;
-        digits.bytes().all(|digit| digit.is_ascii_digit()).then(|| digits.parse().ok())?
+        if !digits.bytes().all(|digit| digit.is_ascii_digit()) {
+            return None;
+        }
+        digits.parse().ok()
     };
+
     let has = |at: usize, expected: &[u8]| expected.contains(text.get(at).unwrap_or(&0));
     let has_marks =
         has(4, b"-") && has(7, b"-") && has(10, b"Tt ") && has(13, b":") && has(16, b":");
+    if !has_marks {
+        return None;
+    }
+
     let days = days_from_civil(number(0..4)?, number(5..7)?, number(8..10)?);
     let seconds = number(11..13)? * 3600 + number(14..16)? * 60 + number(17..19)?;
-    let fraction = match has(19, b".,") {
-        true => text[20..].iter().take_while(|byte| byte.is_ascii_digit()).count(),
-        false => 0,
+    let fraction = if has(19, b".,") {
+        text[20..].iter().take_while(|byte| byte.is_ascii_digit()).count()
+    } else {
+        0
     };
+
     // Digits beyond nanoseconds are ignored.
     let digits = fraction.min(9);
     let nanos =
         if digits > 0 { number(20..20 + digits)? * 10_i64.pow(9 - digits as u32) } else { 0 };
+
     let zone = if fraction > 0 { 20 + fraction } else { 19 };
     let offset = match text.get(zone)? {
         b'Z' | b'z' if text.len() == zone + 1 => 0,
@@ -255,16 +288,18 @@ pub fn parse_rfc3339(text: &[u8]) -> Option<u64> {
         }
         _other => return None,
     };
+
     let seconds = (days * 86_400).checked_add(seconds - offset)?;
     let nanos = seconds.checked_mul(1_000_000_000)?.checked_add(nanos)?;
-    u64::try_from(nanos).ok().filter(|_| has_marks)
+    u64::try_from(nanos).ok()
 }
 
 /// Returns the number of days from 1970-01-01 to a date. It is the inverse of [`civil_date`], and
 /// also one of Howard Hinnant's algorithms.
 fn days_from_civil(year: i64, month: i64, day: i64) -> i64 {
     let year = if month <= 2 { year - 1 } else { year };
-    let (era, year_of_era) = (year.div_euclid(400), year.rem_euclid(400));
+    let era = year.div_euclid(400);
+    let year_of_era = year.rem_euclid(400);
     let march_month = (month + 9) % 12;
     let day_of_year = (153 * march_month + 2) / 5 + day - 1;
     era * 146_097 + year_of_era * 365 + year_of_era / 4 - year_of_era / 100 + day_of_year - 719_468
@@ -276,10 +311,12 @@ fn days_from_civil(year: i64, month: i64, day: i64) -> i64 {
 /// begin in March, so that the leap day is the last one, and 400 of them have 146,097 days.
 fn civil_date(days: i64) -> (i64, i64, i64) {
     let days = days + 719_468;
-    let (era, day_of_era) = (days.div_euclid(146_097), days.rem_euclid(146_097));
+    let era = days.div_euclid(146_097);
+    let day_of_era = days.rem_euclid(146_097);
     let year_of_era =
         (day_of_era - day_of_era / 1_460 + day_of_era / 36_524 - day_of_era / 146_096) / 365;
     let day_of_year = day_of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
+
     let march_month = (5 * day_of_year + 2) / 153;
     let day = day_of_year - (153 * march_month + 2) / 5 + 1;
     let month = if march_month < 10 { march_month + 3 } else { march_month - 9 };

@@ -18,19 +18,15 @@
 //! has the API key 27748. Its body is an array of strings, and that of the response
 //! an error code. A Kafka broker gets ends only in the topic that `watermarks.topic` names.
 //!
-//! * `exact`:
-//!   * Stated by: The close, once the rings are empty, or the recovery of those rings.
-//!   * Means: Every accepted record has a number.
-//! * `cut`:
-//!   * Stated by: Recovery that finds no rings and no end, or moves the rings to a new instance.
-//!   * Means: There may have been more records. An `exact` end overrides it.
-//! * `damaged`:
-//!   * Stated by: Whoever finds the rings corrupt or truncated.
-//!   * Means: Records without numbers were lost. It overrides all others.
-//! * `open`:
-//!   * Stated by: A close, for up to 64 other slots of its name that remain; a `kafka://` client
-//!     for itself, since its batches carry no name.
-//!   * Means: The instance exists.
+//! | Kind | Stated by |
+//! |---|---|
+//! | `exact` | The close, once the rings are empty, or the recovery of those rings |
+//! | `cut` | Recovery that finds no rings and no end, or moves the rings to a new instance |
+//! | `damaged` | Whoever finds the rings corrupt or truncated |
+//! | `open` | A close, for up to 64 other slots of its name that remain |
+//!
+//! A `kafka://` client also states `open` for itself, since its batches carry no name. [`EndKind`]
+//! says what each kind means.
 //!
 //! An `open` end with a `TIME` is a *watermark*: the running client had accepted `RECORDS` records
 //! by then. Watermarks are neither merged nor saved, because the next one follows soon.
@@ -43,8 +39,8 @@
 //! A close waits at most 2 s for this, and not at all for a server that is failing. Ends that could
 //! not be sent are saved in the slot, which then stays even without records. Whoever removes a
 //! drained orphan takes its ends into its own slot, so an outage leaves one such slot, with up to
-//! 512 ends. A relay keeps its producers' ends in the same way. Saved ends are discarded if the
-//! destination does not support them.
+//! [`UNTOLD_MAX`] ends. A relay keeps its producers' ends in the same way. Saved ends are discarded
+//! if the destination does not support them.
 
 use std::fmt;
 use std::time::Duration;
@@ -164,8 +160,9 @@ impl End {
     /// Returns whether it says that records were logged, or may have been lost, or follows a
     /// watermark, after which a verifier waits for it.
     pub(crate) fn must_be_told(&self) -> bool {
+        let follows_watermark = self.first_ms.is_some() && self.time_ms.is_some();
         self.records > 0
-            || self.first_ms.is_some() && self.time_ms.is_some()
+            || follows_watermark
             || self.is_pause()
             || !self.refused.is_empty()
             || matches!(self.kind, EndKind::Cut | EndKind::Damaged)
@@ -174,10 +171,11 @@ impl End {
     /// Adds another statement about the same instance.
     pub(crate) fn merge(&mut self, other: &Self) {
         // Only an exact end is sure to have the name and host of the instance's own process.
-        if self.name.is_empty() || other.kind == EndKind::Exact && !other.name.is_empty() {
+        if self.name.is_empty() || (other.kind == EndKind::Exact && !other.name.is_empty()) {
             self.name.clone_from(&other.name);
             self.host.clone_from(&other.host);
         }
+
         self.kind = self.kind.max(other.kind);
         self.records = self.records.max(other.records);
         self.first_ms = self.first_ms.into_iter().chain(other.first_ms).min();
@@ -192,6 +190,7 @@ impl End {
         if let Some(known) = ends.iter_mut().find(|known| known.instance == self.instance) {
             return known.merge(self);
         }
+
         if ends.len() >= UNTOLD_MAX {
             ends.remove(0);
         }
@@ -208,6 +207,7 @@ impl End {
         {
             return None;
         }
+
         let mut fields = rest.split(' ');
         let instance = InstanceId::parse(fields.next()?)?;
         let kind = fields.next()?;
@@ -216,10 +216,12 @@ impl End {
         let refusals = fields.next()?;
         let name = word(fields.next()?);
         let host = word(fields.next()?);
+
         let mut next_time = || fields.next()?.parse().ok().filter(|time_ms| *time_ms >= 0);
         let first_ms = next_time();
         let time_ms = next_time();
         let received_ms = next_time();
+
         let refused = Vec::new();
         let mut end =
             Self { instance, kind, records, refused, name, host, first_ms, time_ms, received_ms };
@@ -237,8 +239,10 @@ impl fmt::Display for End {
         let refusals = refused.iter().map(|(reason, total)| format!("{reason}={total}"));
         let refusals = Vec::from_iter(refusals).join(",");
         let refusals = if refusals.is_empty() { NONE } else { &refusals };
-        let (kind, records) = (kind.name(), COUNT_MAX.min(*records));
+        let kind = kind.name();
+        let records = COUNT_MAX.min(*records);
         let mut text = format!("{instance} {kind} {records} {refusals} {name} {host}");
+
         let times = [self.first_ms, self.time_ms, self.received_ms];
         if times != [None; 3] {
             for time_ms in times {
@@ -246,6 +250,7 @@ impl fmt::Display for End {
                 text += &time_ms.map_or(NONE.to_owned(), |time_ms| time_ms.to_string());
             }
         }
+
         write!(f, "{:08x} {text}", crc32c(text.as_bytes()))
     }
 }

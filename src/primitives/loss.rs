@@ -131,7 +131,8 @@ impl Loss {
     /// Extends this loss by an adjacent or overlapping one with the same instance and cause.
     /// Returns false if `other` is not such a loss.
     pub fn merge(&mut self, other: &Loss) -> bool {
-        let (ours, theirs) = (&self.records, &other.records);
+        let ours = &self.records;
+        let theirs = &other.records;
         let touches = (self.instance, self.cause) == (other.instance, other.cause)
             && ours.start <= theirs.end
             && theirs.start <= ours.end;
@@ -160,6 +161,7 @@ impl Loss {
         let (first, rest) = value.split_first_chunk()?;
         let (count, rest) = rest.split_first_chunk()?;
         let (cause, rest) = rest.split_first_chunk()?;
+
         let first = u64::from_be_bytes(*first);
         Some(Self {
             instance: rest.first_chunk().map_or(reporter, |other| InstanceId(*other)),

@@ -72,7 +72,7 @@ pub(crate) fn is_of_line(name: &[u8]) -> bool {
 
 /// Returns whether the attribute `own` replaces the client-wide attribute `common`.
 pub(crate) fn overrides(own: &[u8], common: &[u8]) -> bool {
-    own == common || common == HOST_NAME.as_bytes() && own == b"host"
+    own == common || (common == HOST_NAME.as_bytes() && own == b"host")
 }
 
 /// Whether Kafka accepts this topic name (`Topic.validate`).

@@ -12,6 +12,7 @@ impl RangeSet {
         if range.is_empty() {
             return;
         }
+
         while let Some((&start, &end)) = self.0.range(..=range.end).next_back()
             && end >= range.start
         {
@@ -29,6 +30,7 @@ impl RangeSet {
         {
             let end = *stored_end;
             removed += end.min(range.end) - start.max(range.start);
+
             if start < range.start {
                 *stored_end = range.start;
             } else {
@@ -61,6 +63,7 @@ impl RangeSet {
         if self.is_empty() {
             return ranges;
         }
+
         let mut free = Vec::with_capacity(ranges.len());
         for mut rest in ranges {
             let before = self.0.range(..rest.start).next_back();

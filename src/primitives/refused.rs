@@ -30,7 +30,8 @@ impl Refused {
     /// fields at the end are accepted, since later versions may add them.
     pub(crate) fn parse(value: &[u8]) -> Option<Self> {
         let mut fields = str::from_utf8(value).ok()?.split(' ');
-        let (instance, reason) = (InstanceId::parse(fields.next()?)?, fields.next()?);
+        let instance = InstanceId::parse(fields.next()?)?;
+        let reason = fields.next()?;
         let is_name = (1..=REASON_BYTES_MAX).contains(&reason.len())
             && reason.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_');
         let total = fields.next()?.parse().ok()?;

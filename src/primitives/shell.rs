@@ -8,6 +8,7 @@ pub(crate) fn quoted(text: &str) -> String {
     if !text.is_empty() && text.chars().all(is_plain) {
         return text.to_owned();
     }
+
     let mut word = "'".to_owned();
     for character in text.chars() {
         if character == '\'' {

@@ -33,8 +33,10 @@ fn swaps(count: usize, compare: &dyn Fn(usize, usize) -> Ordering) -> Vec<(usize
     if (1..count).all(|index| compare(index - 1, index).is_le()) {
         return Vec::new();
     }
+
     let mut sources: Vec<usize> = (0..count).collect();
     sources.sort_by(|left, right| compare(*left, *right));
+
     let mut swaps = Vec::with_capacity(count);
     // Follows each cycle of the permutation once: a finished place becomes its own source.
     for start in 0..count {

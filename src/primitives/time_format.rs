@@ -25,7 +25,8 @@ pub(crate) struct TimeFormat {
 impl TimeFormat {
     /// `format` must be valid.
     pub(crate) fn new(format: &str, zone: &Zone) -> Self {
-        let (format, zone) = (format.to_owned(), zone.clone());
+        let format = format.to_owned();
+        let zone = zone.clone();
         Self { format, zone, second: None, text: Vec::new(), fractions: None }
     }
 
@@ -39,6 +40,7 @@ impl TimeFormat {
             self.text = self.render(second, nanos);
             return &self.text;
         };
+
         for fraction in fractions {
             let mut value = match fraction.len() {
                 // Division by a constant is much faster.
@@ -70,11 +72,13 @@ impl TimeFormat {
     fn begin(&mut self, second: i64) {
         self.second = Some(second);
         self.text = self.render(second, 0);
+
         let [first, other] = PROBES.map(|nanos| self.render(second, nanos));
         self.fractions = None;
         if first.len() != self.text.len() || other.len() != self.text.len() {
             return;
         }
+
         let mut fractions = Vec::<Range<usize>>::new();
         for at in (0..first.len()).filter(|at| first[*at] != other[*at]) {
             match fractions.last_mut() {

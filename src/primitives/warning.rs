@@ -41,21 +41,30 @@ pub struct Warning {
 #[non_exhaustive]
 pub enum WarningKind {
     /// The destination, or one of its topics, is not accepting records. They wait in the spool.
+    ///
+    /// No server is reachable, or delivery has been delayed for 10 to 15 seconds. A blocked topic
+    /// or partition is named, with the cause.
     Outage,
-    /// Accepted records were lost: rejected by the destination, evicted or corrupted.
+    /// Accepted records were lost: rejected by the destination, evicted from a full spool,
+    /// corrupted, or meant for a closed pipe. It also covers an earlier run's rings or spool that
+    /// were lost in a reboot.
     Dropped,
     /// Log calls refused records.
     Refused,
-    /// Records remain in the spool at close or exit.
+    /// Records remain in the spool at close or exit, or an earlier run left some for another URL.
     Undelivered,
     /// A crash or restart would now lose records.
     CrashSafety,
-    /// Part of the configuration was ignored, or the URL seems to lead to a web page.
+    /// Part of the configuration was ignored or is probably a mistake.
+    ///
+    /// This covers an unknown `LOGDRIVE_*` variable, an option of a replaced URL, a Kafka URL that
+    /// has begun to lead to another cluster, and a Kafka cluster that denies idempotence. An `http`
+    /// server that responds with a web page is reported once.
     Configuration,
     /// A topic that an [`Outage`](Self::Outage) warning named is no longer blocked.
     Resumed,
-    /// Records flow, but a margin is gone: some servers fail, the standby is in use, discovery or a
-    /// credential file is broken, or the lag keeps growing.
+    /// Records flow, but a margin has been gone for 10 seconds: some servers fail, the standby is
+    /// in use, discovery or a credential file is broken, or the lag keeps growing.
     Degraded,
 }
 

@@ -135,6 +135,7 @@ fn read_zone_file(name: &str) -> Option<TimeZone> {
     if !name.starts_with(char::is_uppercase) || !name.chars().all(is_legal) {
         return None;
     }
+
     let dir = std::env::var_os("TZDIR").filter(|dir| !dir.is_empty());
     let dir = dir.map_or_else(|| ZONES_DIR.into(), PathBuf::from);
     TimeZone::tzif(name, &read_short(dir.join(name)).ok()?).ok()

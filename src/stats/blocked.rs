@@ -33,7 +33,10 @@ impl fmt::Display for BlockedQueue {
     /// Writes the topic and any partition, as in `topic logs partition 3`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "topic {}", self.topic)?;
-        self.partition.map_or(Ok(()), |partition| write!(f, " partition {partition}"))
+        if let Some(partition) = self.partition {
+            write!(f, " partition {partition}")?;
+        }
+        Ok(())
     }
 }
 

@@ -38,7 +38,9 @@ impl Degradation {
         if self.failing.update(servers.is_some(), now) >= Some(GRACE) {
             messages.extend(servers);
         }
+
         messages.extend(self.growing_lag(delivery.lag.filter(|_| is_delivering), now));
+
         if !sender.discovery_failure.is_empty() {
             messages.push(format!("the known servers stay in use: {}", sender.discovery_failure));
         }
@@ -54,10 +56,12 @@ impl Degradation {
             self.lags = [None; 2];
             return None;
         };
+
         if now.since(self.interval_started_at) >= LAG_INTERVAL {
             self.lags = [self.lags[1], Some(lag)];
             self.interval_started_at = now;
         }
+
         let is_growing = lag >= LAG_MIN && lag >= self.lags[0]? + LAG_GROWTH_MIN;
         is_growing.then(|| {
             "the lag keeps growing: records arrive faster than the destination takes them"
@@ -73,6 +77,7 @@ fn failing_servers(sender: &SenderStats, delivery: &Delivery) -> Option<String> 
     };
     let down = count(&[Condition::Down]);
     let working = count(&[Condition::Up, Condition::Idle, Condition::Degraded]);
+
     let summary = if working == 0 {
         return None;
     } else if delivery.is_on_standby {
@@ -85,6 +90,7 @@ fn failing_servers(sender: &SenderStats, delivery: &Delivery) -> Option<String> 
     } else {
         return None;
     };
+
     let failing = sender.receivers.iter().filter(|server| {
         let condition = delivery.servers.get(&server.address);
         matches!(condition, Some(Condition::Down | Condition::Degraded))

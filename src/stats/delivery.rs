@@ -12,14 +12,17 @@ use crate::stats::losses::Losses;
 pub(crate) enum Condition {
     /// The server is connected, and nothing fails.
     Up,
-    /// The client has no need for a connection to the server, and knows of no failure.
+    /// The client has no need for a connection to the server, as beyond `lanes.max`, and knows of
+    /// no failure.
     Idle,
     /// Some connections fail while others deliver, as behind a load balancer with a bad backend.
     Degraded,
-    /// The server cannot be reached, or refuses all records.
+    /// The server cannot be reached, refuses all records, or is a relay that waits for its next
+    /// hop.
     Down,
     /// The server is not one of the destination's: discovery has removed it, it is a standby that
-    /// is no longer needed, or its host serves only the other address family.
+    /// is no longer needed, or its host serves only the other address family. It has no metric
+    /// `receiver_up`.
     Removed,
 }
 
@@ -82,7 +85,11 @@ pub(crate) struct Delivery {
     /// The reasons of `adopted_dropped`.
     pub earlier_losses: Losses,
     pub is_on_standby: bool,
-    /// How long the oldest pending record has been in the spool. `None` without a backlog.
+    /// How long the oldest pending record has been in the spool, whatever its timestamp. `None`
+    /// without a backlog.
+    ///
+    /// The spool does not store that time, so for records of an earlier process it is estimated
+    /// from their timestamps, within the lifetime of their spool.
     pub lag: Option<Duration>,
 }
 

@@ -3,71 +3,25 @@
 //! [`HealthCheck::assess`] is the only place that does. Warnings, `top`, the status page, `doctor`
 //! and the metrics present its result, so they cannot disagree.
 //!
-//! Each problem has a condition, and most cause a kind of warning:
+//! docs/monitoring.md lists the problems for users. Most have a threshold, and cause a warning:
 //!
-//! * `exited`: Records wait in an orphaned spool, or a sidecar has one for its previous
-//!   destination.
-//!   * Warning: `undelivered`, at exit.
-//! * `silent`: The statistics are over 30 s old: the process is stopped or hung.
-//! * `offline`: No server is reachable, since the start or for 2 s.
-//!   * Warning: `outage`, if records wait.
-//! * `full`: The spools that share the quota are at least 90 % full.
-//!   * Warning: `outage`, after 10 s.
-//! * `no_disk`: The spool fell back to memory after a disk error.
-//!   * Warning: `crash_safety`.
-//! * `blocked`: A topic or partition has been undeliverable for 2 s, even if others flow. The 16
-//!   oldest are named, with their causes.
-//!   * Warning: `outage`, after 10 s; then `resumed`.
-//! * `errors`: A server has answered the oldest record with errors for 2 s, rejected records in the
-//!   last 5 minutes, or answered with a web page.
-//!   * Warning: `outage`, after 10 s; `dropped`; `configuration`.
-//! * `stalled`: The backlog has not moved for 15 s, without an error response.
-//!   * Warning: `outage`.
-//! * `losing`: Records were refused or dropped in the last 5 minutes.
-//!   * Warning: `refused`, `dropped`.
-//! * `source`: A sidecar's source cannot work, or cannot read one of its files.
-//!   * Warning: in the sidecar's log.
-//! * `degraded`: Records flow, but a margin is gone: some servers or connections have been failing
-//!   for 2 s, the standby is in use, discovery or a credential file is broken, or the lag is over
-//!   10 s and growing.
-//!   * Warning: `degraded`, after 10 s.
-//! * `unsafe`: The rings or the spool would not survive a crash or restart.
-//!   * Warning: `crash_safety`.
+//! | Problem | Threshold | Warning |
+//! |---|---|---|
+//! | `exited` | An orphan, or a sidecar's spool for a former URL | `undelivered`, at exit |
+//! | `silent` | Statistics over 30 s old | |
+//! | `offline` | Since the start, or for [`GRACE`] | `outage`, if records wait |
+//! | `full` | [`FULL_PERCENT`] of the shared quota | `outage`* |
+//! | `no_disk`, `unsafe` | | `crash_safety` |
+//! | `blocked` | [`GRACE`] | `outage`*, then `resumed` |
+//! | `errors` | Error responses to the oldest record for [`GRACE`] | `outage`* |
+//! | `errors` | A rejection within [`LOSS_WINDOW`] | `dropped` |
+//! | `errors` | A web page as the response | `configuration` |
+//! | `stalled` | [`STALL`], without an error response | `outage` |
+//! | `losing` | A refusal or loss within [`LOSS_WINDOW`] | `refused`, `dropped` |
+//! | `source` | | In the sidecar's log |
+//! | `degraded` | Failing servers for [`GRACE`]; see `degradation` for the lag | `degraded`* |
 //!
-//! Each server has a state:
-//!
-//! * `up`: It is connected.
-//!   * `receiver_up`: 1.
-//! * `idle`: The client needs no connection to it, as beyond `lanes.max`, and knows of no failure.
-//!   * `receiver_up`: 1.
-//! * `degraded`: Some connections to the address fail while others deliver, as behind a load
-//!   balancer.
-//!   * `receiver_up`: 1.
-//! * `down`: It cannot be reached, refuses all records, or is a relay that waits for its next hop.
-//!   * `receiver_up`: 0.
-//! * `removed`: Discovery has removed it, or it is a standby that is no longer needed.
-//!   * `receiver_up`: absent.
-//!
-//! Lag is the time that the oldest unacknowledged record has spent in the spool, whatever its
-//! timestamp. The spool does not store that time, so for records of an earlier process it is
-//! estimated from their timestamps, within the lifetime of their spool.
-//!
-//! The kinds of warnings cover these cases:
-//!
-//! * `outage`: No receiver is reachable, or delivery has been delayed for 10 to 15 seconds. A
-//!   blocked topic or partition is named, with the cause.
-//! * `resumed`: A topic that was reported as blocked is being delivered again.
-//! * `degraded`: Records are delivered, but something has been failing for 10 seconds, such as one
-//!   of several receivers.
-//! * `dropped`: Accepted records were rejected, evicted from a full spool, corrupted, or meant for
-//!   a closed pipe; or an earlier run's rings or spool were lost in a reboot.
-//! * `refused`: Log calls refused records.
-//! * `undelivered`: Records remain in the spool at close or exit, or an earlier run left some for
-//!   another URL.
-//! * `crash_safety`: The rings or the spool would not survive a crash or restart.
-//! * `configuration`: An unknown `LOGDRIVE_*` variable or an option of a replaced URL was ignored,
-//!   an option is valid but probably a mistake, a Kafka URL has begun to lead to another cluster,
-//!   Kafka denies idempotence, or an `http` server responds with a web page (reported once).
+//! \* Only once the problem has lasted for `monitor::DELAY_MIN`.
 
 use std::time::Duration;
 
@@ -149,7 +103,8 @@ impl<K: Ord> RecentCounts<K> {
     pub(crate) fn has_risen(&mut self, key: K, total: u64, now: Moment) -> bool {
         let (known, risen_at) = self.0.get_or_insert(key, (0, now));
         if total > *known {
-            (*known, *risen_at) = (total, now);
+            *known = total;
+            *risen_at = now;
         }
         total > 0 && now.since(*risen_at) < LOSS_WINDOW
     }
@@ -183,10 +138,13 @@ impl HealthCheck {
     fn delivery(&mut self, observed: &Observation<'_>, now: Moment) -> Vec<Problem> {
         let sender = &observed.stats.sender;
         let sent = sender.delivered + sender.unconfirmed + sender.adopted_delivered;
-        if std::mem::replace(&mut self.sent, sent) != sent {
+        if sent != self.sent {
+            self.sent = sent;
             self.has_connected = true;
-            (self.disconnected, self.stalled) = Default::default();
+            self.disconnected = Onset::default();
+            self.stalled = Onset::default();
         }
+
         let is_connected = sender.receivers.iter().any(|server| server.is_connected);
         self.has_connected |= is_connected;
         let disconnected_for = self.disconnected.update(!is_connected, now);
@@ -201,6 +159,7 @@ impl HealthCheck {
         {
             return vec![Problem::delaying(ProblemKind::Offline, cause.clone(), delay)];
         }
+
         let blocked = observed.blocked.iter().filter(|queue| queue.blocked_for >= GRACE);
         let blocked: Vec<Problem> = blocked.map(Problem::blocked).collect();
         if !blocked.is_empty() {
@@ -229,6 +188,7 @@ impl HealthCheck {
         if sender.oldest_ms != self.oldest.timestamp_ms {
             self.oldest = Oldest { timestamp_ms: sender.oldest_ms, since: now, retries };
         }
+
         let is_waiting = sender.stored > 0 && sender.oldest_ms != 0;
         (is_waiting && sender.retries > self.oldest.retries).then(|| now.since(self.oldest.since))
     }

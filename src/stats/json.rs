@@ -19,17 +19,21 @@ pub(super) fn object(members: &[(&'static str, StatValue<'_>)]) -> String {
 pub(crate) fn problems_to_json(problems: &[Problem]) -> String {
     let mut out = vec![b'['];
     for (index, Problem { kind, message, delay, queue }) in problems.iter().enumerate() {
+        if index > 0 {
+            out.push(b',');
+        }
+
         let mut members =
             vec![("kind", StatValue::Text(kind.name())), ("message", StatValue::Text(message))];
-        members
-            .extend(delay.map(|delay| ("delay_ms", StatValue::Number(delay.as_millis() as u64))));
+        if let Some(delay) = delay {
+            members.push(("delay_ms", StatValue::Number(delay.as_millis() as u64)));
+        }
         if let Some(queue) = queue {
             let partition = queue.partition.and_then(|number| number.try_into().ok());
             members.push(("topic", StatValue::Text(&queue.topic)));
             members.extend(partition.map(|number| ("partition", StatValue::Number(number))));
             members.push(("cause", StatValue::Text(&queue.cause)));
         }
-        out.extend_from_slice(if index > 0 { b"," } else { b"" });
         write(&mut out, &members);
     }
     out.push(b']');
@@ -83,7 +87,9 @@ fn write(out: &mut Vec<u8>, figures: &[(&'static str, StatValue<'_>)]) {
             StatValue::Receivers(receivers) => {
                 out.push(b'[');
                 for (place, receiver) in receivers.iter().enumerate() {
-                    out.extend_from_slice(if place > 0 { b"," } else { b"" });
+                    if place > 0 {
+                        out.push(b',');
+                    }
                     write(out, &receiver.figures());
                 }
                 out.push(b']');
@@ -99,7 +105,9 @@ fn write_members<'a, T>(
 ) {
     out.push(b'{');
     for (place, (name, value)) in members.enumerate() {
-        out.extend_from_slice(if place > 0 { b"," } else { b"" });
+        if place > 0 {
+            out.push(b',');
+        }
         write_string(out, name.as_bytes());
         out.push(b':');
         write_value(out, value);

@@ -299,6 +299,7 @@ impl Counters {
         let records = *self.records();
         let snapshot = records.snapshot(published.clone());
         drop(published);
+
         // These are read last, so that they include the records that the sender has seen.
         let batch = &self.batch;
         Snapshot {
@@ -322,6 +323,7 @@ impl Counters {
         let SenderSnapshot { stats, counts, blocked, delivery, taken_at } = snapshot;
         *self.delivery.lock() = (delivery, taken_at);
         *self.blocked.lock() = BlockedQueues::new(blocked, taken_at);
+
         let mut published = self.sender();
         *published = stats;
         self.records().sender = counts;

@@ -82,6 +82,7 @@ impl Monitor {
             Check::Final { .. } => Vec::new(),
         };
         let mut warn = |kind, count, message| warnings.push(Warning { kind, count, message });
+
         if let Some(message) = health.delivery.web_page_warning()
             && self.reported.insert(Subject::WebPage, (now, 0)).is_none()
         {
@@ -93,12 +94,14 @@ impl Monitor {
                 warn(WarningKind::Configuration, 0, message.clone());
             }
         }
+
         for hazard in health::hazards(stats) {
             if self.take_unreported(Subject::Hazard(hazard.message), hazard.total, now, check) > 0 {
                 warn(WarningKind::CrashSafety, 0, hazard.message.to_owned());
             }
         }
         self.check_losses(health, now, check, &mut warn);
+
         let count = self.take_unreported(Subject::Unrecorded, health.unrecorded, now, check);
         if count > 0 {
             let message = format!(
@@ -108,22 +111,26 @@ impl Monitor {
             );
             warn(WarningKind::Configuration, count, message);
         }
+
         if self.take_unreported(Subject::Recovery, health.recovery_failures, now, check) > 0 {
             warn(WarningKind::Undelivered, 0, UNRECOVERED.to_owned());
         }
+
         let stored = stats.sender.stored;
         if check == (Check::Final { has_backlog: true })
             && stored > 0
             && self.reported.insert(Subject::Undelivered, (now, 0)).is_none()
         {
             let cause = health.obstacles().unwrap_or_else(|| health::NO_ACKNOWLEDGEMENT.to_owned());
-            let lost = match stats.spool_memory_mode {
-                true => "; those that are only in memory are lost",
-                false => self.risk,
+            let lost = if stats.spool_memory_mode {
+                "; those that are only in memory are lost"
+            } else {
+                self.risk
             };
             let message = format!("left {} in the spool: {cause}{lost}", records(stored));
             warn(WarningKind::Undelivered, stored, message);
         }
+
         warnings
     }
 
@@ -171,9 +178,11 @@ impl Monitor {
             stored > 0 && (problem.kind == ProblemKind::Offline || problem.delay >= Some(DELAY_MIN))
         };
         let lasting = || health.problems.iter().filter(is_lasting);
+
         let mut warnings = self.check_resumed(health, now);
         let queues: Vec<_> = lasting().filter_map(|problem| problem.queue.as_ref()).collect();
         let mut messages = self.check_blocked(&queues, now);
+
         // A full spool is the consequence if there is another problem.
         let general = lasting().min_by_key(|problem| problem.kind == ProblemKind::Full);
         if let Some(Problem { kind, message, queue: None, .. }) = general
@@ -189,6 +198,7 @@ impl Monitor {
                 _ => format!("cannot {verdict}: {message}"),
             });
         }
+
         let risk = self.risk;
         warnings.extend(messages.into_iter().map(|message| Warning {
             kind: WarningKind::Outage,
@@ -206,6 +216,7 @@ impl Monitor {
         if lasted < DELAY_MIN || !self.is_due(Subject::Degraded, now) {
             return None;
         }
+
         self.reported.insert(Subject::Degraded, (now, 0));
         let message = format!("delivery is degraded: {}", causes.join("; "));
         Some(Warning { kind: WarningKind::Degraded, count: 0, message })
@@ -223,11 +234,14 @@ impl Monitor {
             if !is_due {
                 continue;
             }
+
             let warned = WarnedTopic { warned_at: now, has_resumed: false };
             self.topics.insert(queue.topic.clone(), warned);
+
             let of_topic = queues.iter().filter(|other| other.topic == queue.topic).count();
             let others = if of_topic > 1 { " and other partitions" } else { "" };
-            let (seconds, cause) = (queue.blocked_for.as_secs(), &queue.cause);
+            let seconds = queue.blocked_for.as_secs();
+            let cause = &queue.cause;
             messages.push(format!("cannot deliver to {queue}{others} for {seconds} s: {cause}"));
         }
         messages
@@ -235,12 +249,14 @@ impl Monitor {
 
     fn check_resumed(&mut self, health: &Health, now: Moment) -> Vec<Warning> {
         self.topics.retain(|_, topic| !topic.has_resumed || now.since(topic.warned_at) < INTERVAL);
+
         // A topic is also missing from the list if the list is full, or if nothing is delivered.
         let is_stopped =
             |problem: &Problem| matches!(problem.kind, ProblemKind::Offline | ProblemKind::Stalled);
         if health.blocked.len() >= BLOCKED_QUEUES_MAX || health.problems.iter().any(is_stopped) {
             return Vec::new();
         }
+
         let mut warnings = Vec::new();
         for (name, topic) in self.topics.iter_mut() {
             if !topic.has_resumed && health.blocked.iter().all(|queue| queue.topic != *name) {

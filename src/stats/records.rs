@@ -78,6 +78,7 @@ impl RecordCounts {
         let intact = self.drained + self.waiting + lost_refusal_reports;
         sender.stored += intact.saturating_sub(covered);
         sender.damaged += self.vanished;
+
         Snapshot {
             accepted: intact + self.vanished,
             loss_reports: self.loss_reports + lost_refusal_reports,
