@@ -47,6 +47,7 @@ pub fn extract_if<K: Ord + Clone, V>(
             keys.push(key.clone());
         }
     }
+
     let mut extracted = Vec::with_capacity(keys.len());
     for key in &keys {
         if let Some(entry) = map.remove_entry(key) {

@@ -159,9 +159,11 @@ mod enabled {
                 let point = Point::ALL.iter().find(|point| point.name() == name);
                 (*point.expect("a known step"), pass.parse().expect("the number of a pass"))
             });
+
             let canary = std::env::var("LOGDRIVE_CANARY").ok().map(|name| {
                 *Canary::ALL.iter().find(|canary| canary.name() == name).expect("a known canary")
             });
+
             let free_cores = std::env::var("LOGDRIVE_FREE_CORES").ok();
             let free_cores = free_cores.map(|count| count.parse().expect("a number of cores"));
             Selection { crash_at, canary, free_cores }

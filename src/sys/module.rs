@@ -20,11 +20,13 @@ pub(crate) fn pin() {
         return;
     }
     crate::sys::memory::constants::prepare();
+
     let mut info = MaybeUninit::<libc::Dl_info>::uninit();
     // SAFETY: the address is only looked up, and `info` has room for the result.
     if unsafe { libc::dladdr(pin as *const libc::c_void, info.as_mut_ptr()) } == 0 {
         return;
     }
+
     let flags = libc::RTLD_LAZY | libc::RTLD_NOLOAD | libc::RTLD_NODELETE;
     // SAFETY: `dladdr` succeeded, so the name is the loader's own string. With `RTLD_NOLOAD` no
     // code is loaded or run. The handle is never closed.
@@ -63,6 +65,7 @@ pub(super) fn is_permanent() -> bool {
         if !segments(libc::PT_LOAD).any(|it| it.contains(&(&raw const IS_PINNED).addr())) {
             return 0;
         }
+
         // SAFETY: the name is a string, which is empty for the executable.
         let is_executable = module.dlpi_name.is_null() || unsafe { *module.dlpi_name } == 0;
         let entries = segments(libc::PT_DYNAMIC).flat_map(|it| it.step_by(size_of::<[usize; 2]>()));

@@ -47,8 +47,12 @@ pub(in crate::sys) fn create_sparse(path: &Path, bytes: u64) -> io::Result<File>
     if bytes > file_bytes_limit()? {
         return Err(io::Error::from_raw_os_error(libc::EFBIG));
     }
+
     let file = create_empty(path)?;
-    file.set_len(bytes).inspect_err(|_| discard(&file, path))?;
+    if let Err(error) = file.set_len(bytes) {
+        discard(&file, path);
+        return Err(error);
+    }
     Ok(file)
 }
 
@@ -66,6 +70,7 @@ pub(in crate::sys) fn preallocate(file: &File, bytes: u64) -> io::Result<()> {
     }
     let length = libc::off_t::try_from(bytes)
         .map_err(|_| io::Error::new(io::ErrorKind::InvalidInput, "too many bytes for a file"))?;
+
     let allocated = allocate_in_pieces(length, |at, length| os::allocate(file, at, length));
     match allocated.as_ref().map_err(io::Error::raw_os_error) {
         Err(Some(libc::EOPNOTSUPP | libc::ENOSYS)) => write_zeros(file, bytes),

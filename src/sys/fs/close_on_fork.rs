@@ -41,6 +41,7 @@ impl SavedNumber {
         if self.0.load(Ordering::Relaxed) == 0 {
             return;
         }
+
         // Relaxed: as above.
         if let Some((number, _)) = decode(self.0.swap(0, Ordering::Relaxed)) {
             // SAFETY: the number refers to our file, and whoever uses it checks that first.
@@ -70,6 +71,7 @@ impl Registration {
             // SAFETY: the handler only uses atomics, `stat` and `close`, which a forked child may.
             unsafe { libc::pthread_atfork(None, None, Some(close_all)) };
         }
+
         let value = encode(number, id);
         for (index, entry) in DESCRIPTORS.iter().enumerate() {
             // Relaxed, both: the word publishes nothing else.
@@ -123,6 +125,7 @@ fn decode(value: u64) -> Option<(RawFd, FileId)> {
     if value == 0 {
         return None;
     }
+
     let number = (value as u32).cast_signed();
     let id = FileId::of(&borrow(number).metadata().ok()?);
     (encode(number, id) == value).then_some((number, id))

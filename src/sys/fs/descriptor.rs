@@ -7,9 +7,9 @@
 //! * The descriptor has a high number. The kernel assigns the lowest free one, so a close between
 //!   the check and the use results in `EBADF`, unless the host also opens hundreds of files.
 //!
-//! The numbers start at 768, or at three quarters of a lower `RLIMIT_NOFILE`. A private descriptor
-//! table would be safer, but the C library's resolver shares descriptors between threads, and
-//! sandboxes often forbid `unshare`.
+//! The numbers start at three quarters of [`NUMBER_RANGE`], or of a lower `RLIMIT_NOFILE`. A
+//! private descriptor table would be safer, but the C library's resolver shares descriptors between
+//! threads, and sandboxes often forbid `unshare`.
 //!
 //! These cases remain unsafe:
 //!
@@ -82,20 +82,14 @@ impl<T: AsFd> Descriptor<T> {
     ///
     /// Fails if the application has closed the descriptor.
     pub(crate) fn get(&self) -> io::Result<&T> {
-        match self.is_lost() {
-            true => Err(closed()),
-            false => Ok(&self.inner),
-        }
+        if self.is_lost() { Err(closed()) } else { Ok(&self.inner) }
     }
 
     /// Like [`Descriptor::get`], but relies on the latest check. That must be part of the same
     /// operation, with no call in between that waits for long.
     pub(crate) fn as_last_checked(&self) -> io::Result<&T> {
         // Relaxed: the flag guards no data.
-        match self.is_lost.load(Ordering::Relaxed) {
-            true => Err(closed()),
-            false => Ok(&self.inner),
-        }
+        if self.is_lost.load(Ordering::Relaxed) { Err(closed()) } else { Ok(&self.inner) }
     }
 
     /// Checks the descriptor and returns the file's metadata, with one `stat`.
@@ -106,6 +100,7 @@ impl<T: AsFd> Descriptor<T> {
             // A failing disk or a seccomp filter says nothing about the owner.
             Err(error) => error.raw_os_error() == Some(libc::EBADF),
         };
+
         if is_lost {
             // Relaxed: the flag guards no data.
             self.is_lost.store(true, Ordering::Relaxed);
@@ -175,10 +170,14 @@ pub(crate) fn duplicate_appending(id: FileId) -> Option<File> {
         if flags < 0 || flags & MODE != MODE {
             return None;
         }
+
         // SAFETY: `stat` is harmless even if the number is closed meanwhile. Closing a duplicate of
         // another file would release the application's locks on that file.
         let original = unsafe { BorrowedFd::borrow_raw(number) };
-        identify(original).ok().filter(|found| *found == id)?;
+        if identify(original).ok()? != id {
+            return None;
+        }
+
         let copy = original.try_clone_to_owned().ok()?;
         (identify(copy.as_fd()).ok()? == id).then(|| copy.into())
     })
@@ -205,6 +204,7 @@ fn duplicate_within(original: BorrowedFd<'_>, range: libc::rlim_t) -> Option<Own
     if original.as_raw_fd() >= lowest {
         return None;
     }
+
     // SAFETY: touches no memory.
     let number = unsafe { libc::fcntl(original.as_raw_fd(), libc::F_DUPFD_CLOEXEC, lowest) };
     // SAFETY: the descriptor is new and has no other owner.

@@ -38,8 +38,13 @@ impl Directory {
         // SAFETY: the descriptor is open and the name ends with a zero.
         let created = check(unsafe { libc::mkdirat(self.0.as_raw_fd(), name.as_ptr(), 0o700) });
         let directory = self.open_at(&name, libc::O_RDONLY | libc::O_DIRECTORY);
+
         match created {
-            Ok(_) => directory.and_then(|it| self.give_to_owner(&it).map(|()| Self(it))),
+            Ok(_) => {
+                let directory = directory?;
+                self.give_to_owner(&directory)?;
+                Ok(Self(directory))
+            }
             Err(error) if error.kind() == io::ErrorKind::AlreadyExists => directory.map(Self),
             Err(error) => Err(error),
         }
@@ -48,8 +53,10 @@ impl Directory {
     /// Atomically replaces the file `name`, or a link in its place, with a world-readable file.
     pub(crate) fn replace(&self, name: &str, contents: &[u8]) -> io::Result<()> {
         let temporary = format!("{name}.{:016x}", getrandom::u64().map_err(io::Error::other)?);
-        let (from, to) = (CString::new(temporary.as_str())?, CString::new(name)?);
+        let from = CString::new(temporary.as_str())?;
+        let to = CString::new(name)?;
         let mut file = self.open_at(&from, libc::O_WRONLY | libc::O_CREAT | libc::O_EXCL)?;
+
         let mut finish = || {
             file.write_all(contents)?;
             file.set_permissions(Permissions::from_mode(0o644))?;
@@ -58,7 +65,11 @@ impl Directory {
             // SAFETY: the descriptor is open and both names end with a zero.
             check(unsafe { libc::renameat(directory, from.as_ptr(), directory, to.as_ptr()) })
         };
-        finish().map(drop).inspect_err(|_| drop(self.remove(&temporary)))
+        if let Err(error) = finish() {
+            let _best_effort = self.remove(&temporary);
+            return Err(error);
+        }
+        Ok(())
     }
 
     /// Removes a file or a link, if there is one.
@@ -72,7 +83,8 @@ impl Directory {
     }
 
     fn open_at(&self, name: &CString, flags: libc::c_int) -> io::Result<File> {
-        let (directory, mode): (_, libc::c_uint) = (self.0.as_raw_fd(), 0o600);
+        let directory = self.0.as_raw_fd();
+        let mode: libc::c_uint = 0o600;
         // SAFETY: the descriptor is open and the name ends with a zero.
         let opened = check(unsafe { libc::openat(directory, name.as_ptr(), flags | FLAGS, mode) })?;
         // SAFETY: the descriptor is new and has no other owner.

@@ -63,12 +63,14 @@ pub(crate) fn check_private_directory(path: &Path) -> io::Result<()> {
     if std::fs::symlink_metadata(path).is_ok_and(is_private) {
         return Ok(());
     }
+
     let directory = open_directory(path)?;
     let metadata = directory.metadata()?;
     if metadata.uid() != effective_user() {
         let owner = metadata.uid();
         return Err(denied(format!("{} belongs to user {owner}, not to us", path.display())));
     }
+
     if metadata.mode() & 0o077 != 0 {
         directory.set_permissions(Permissions::from_mode(0o700))?;
     }
@@ -150,6 +152,7 @@ fn create_directory(path: &Path, mode: u32) -> io::Result<bool> {
         }
         (created, _) => created,
     };
+
     match created {
         Ok(()) => Ok(true),
         Err(error) if error.kind() == io::ErrorKind::AlreadyExists || path.is_dir() => Ok(false),
@@ -164,6 +167,7 @@ pub(crate) fn create_parents(path: &Path, mode: u32) -> io::Result<()> {
     if !create_directory(path, mode)? {
         return Ok(());
     }
+
     // The group has no access to a private directory, so only its owner matters.
     let stays_roots =
         || mode == PRIVATE_MODE && std::fs::metadata(above).is_ok_and(|it| it.uid() == 0);
@@ -268,6 +272,7 @@ impl FileSystem {
         if statfs(status.as_mut_ptr()) != 0 {
             return Err(io::Error::last_os_error());
         }
+
         // SAFETY: the call returned 0, so it filled in the structure.
         let status = unsafe { status.assume_init() };
         let block_bytes = u64::try_from(status.f_bsize).unwrap_or(0);
@@ -326,6 +331,7 @@ pub(crate) fn read_short(path: impl AsRef<Path>) -> io::Result<Vec<u8>> {
     let mut bytes = vec![0; SHORT_BYTES];
     let length = (&file).read(&mut bytes)?;
     bytes.truncate(length);
+
     if length == SHORT_BYTES {
         file.take(SHORT_BYTES_MAX as u64).read_to_end(&mut bytes)?;
     }
@@ -353,6 +359,7 @@ pub(crate) fn rename_to_unused(from: &Path, to: &Path) -> io::Result<()> {
     {
         return Ok(());
     }
+
     // Not every kernel, file system or sandbox has the atomic form.
     match std::fs::symlink_metadata(to) {
         Ok(_) => Err(io::ErrorKind::AlreadyExists.into()),

@@ -18,6 +18,7 @@ impl FileId {
         let made = metadata.created().ok();
         let made = made.and_then(|made| made.duration_since(SystemTime::UNIX_EPOCH).ok());
         let rest = made.map_or(metadata.dev(), |made| made.as_nanos() as u64);
+
         let mut bytes = [0; 16];
         bytes[..8].copy_from_slice(&metadata.ino().to_le_bytes());
         bytes[8..].copy_from_slice(&rest.to_le_bytes());

@@ -67,8 +67,11 @@ impl LockFile {
     /// has done so. The lock must not be held.
     pub(crate) fn try_reopen(&mut self) -> bool {
         let is_same_place = key_of(&self.path).is_ok_and(|key| key == self.key);
-        let admission = Admission::try_take(&self.key).filter(|_| is_same_place);
-        let Some(_admission) = admission else { return false };
+        let Some(_admission) = Admission::try_take(&self.key) else { return false };
+        if !is_same_place {
+            return false;
+        }
+
         let Ok(file) = open_file(&self.path) else { return false };
         self.file = file;
         true
@@ -83,6 +86,7 @@ impl LockFile {
             if locked.is_ok() && FileId::at(&self.path) == self.file.id() {
                 return Ok(());
             }
+
             self.unlock();
             match Self::open(&self.path) {
                 Ok(reopened) if locked.is_ok() || self.file.is_lost() => *self = reopened,
@@ -109,10 +113,10 @@ impl LockFile {
 
     /// Deletes the file, which must be locked. Those who wait for its lock then create another.
     pub(crate) fn remove(self) -> io::Result<()> {
-        match FileId::at(&self.path) == self.file.id() {
-            true => fs::remove_file(&self.path),
-            false => Ok(()),
+        if FileId::at(&self.path) != self.file.id() {
+            return Ok(());
         }
+        fs::remove_file(&self.path)
     }
 
     /// Releases the lock, if it is held.
@@ -154,8 +158,10 @@ impl LockFile {
         let admission = Admission::wait(&self.key);
         wait_for_lock(self.file.get()?)?;
         self.admission = Some(admission);
+
         // The wait may have been long.
-        self.file.get().map(drop)
+        self.file.get()?;
+        Ok(())
     }
 }
 

@@ -56,10 +56,12 @@ impl SlotLock {
     pub(crate) fn acquire(dir: &Path) -> io::Result<Option<SlotLock>> {
         let metadata = fs::metadata(dir)?;
         let directory = (metadata.dev(), metadata.ino());
+
         let mut held = held();
         if held.contains_key(&directory) {
             return Ok(None);
         }
+
         let Some(file) = lock_file(dir, OpenOptions::new().create(true))? else { return Ok(None) };
         held.insert(directory, Held { dir: dir.to_owned(), dir_id: FileId::of(&metadata), file });
         Ok(Some(SlotLock { directory }))
@@ -75,6 +77,7 @@ impl SlotLock {
         if held.contains_key(&directory) {
             return Ok(true);
         }
+
         match open_private(&dir.join(LOCK_FILE), OpenOptions::new().read(true)) {
             Ok(file) => is_locked_by_another(&file),
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),
@@ -108,6 +111,7 @@ fn lock_file(dir: &Path, options: &mut OpenOptions) -> io::Result<Option<Descrip
     let descriptor = Descriptor::new(open_private(&path, options.read(true).write(true))?);
     let metadata = descriptor.metadata()?;
     check_own_file(&metadata, &path)?;
+
     let is_locked = try_lock(descriptor.as_last_checked()?)?;
     Ok((is_locked && is_still_at(&metadata, &path)?).then_some(descriptor))
 }
@@ -149,6 +153,7 @@ fn try_lock(file: &File) -> io::Result<bool> {
     if unsafe { libc::fcntl(file.as_raw_fd(), libc::F_SETLK, &raw const request) } == 0 {
         return Ok(true);
     }
+
     let error = io::Error::last_os_error();
     match error.raw_os_error() {
         Some(libc::EACCES | libc::EAGAIN) => Ok(false),

@@ -51,6 +51,7 @@ impl SharedFile {
         if !cfg!(target_os = "linux") {
             return Err(io::ErrorKind::Unsupported.into());
         }
+
         self.close();
         let (sender, receiver) = UnixDatagram::pair()?;
         send(sender.as_raw_fd(), file, id)?;
@@ -89,12 +90,14 @@ impl SharedFile {
         let flags = libc::MSG_PEEK | libc::MSG_DONTWAIT;
         #[cfg(target_os = "linux")]
         let flags = flags | libc::MSG_CMSG_CLOEXEC;
+
         // SAFETY: the message points to buffers of the stated sizes.
         let peek = |message: &mut _| unsafe { libc::recvmsg(receiver, message, flags) };
         transfer(&mut id, &mut rights, peek).ok()?;
         if rights.header.cmsg_type != libc::SCM_RIGHTS || rights.number < 0 {
             return None;
         }
+
         // SAFETY: the kernel has just created the descriptor, which has no other owner.
         let file = unsafe { File::from_raw_fd(rights.number) };
         (FileId::of(&file.metadata().ok()?) == id).then_some(file)
@@ -141,6 +144,7 @@ fn transfer(
     message.msg_iovlen = 1;
     message.msg_control = std::ptr::from_mut(rights).cast();
     message.msg_controllen = size_of::<Rights>() as _;
+
     match call(&mut message) {
         -1 => Err(io::Error::last_os_error()),
         _ => Ok(()),

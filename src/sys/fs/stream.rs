@@ -40,6 +40,7 @@ pub(crate) fn wait_writable(stream: &File, bytes: usize, timeout_ms: libc::c_int
     if unsafe { libc::poll(&raw mut entry, 1, timeout_ms) } <= 0 {
         return false;
     }
+
     let is_ready = entry.revents != libc::POLLOUT || bytes <= libc::PIPE_BUF || fits(stream, bytes);
     if !is_ready {
         std::thread::sleep(ROOM_PAUSE);
@@ -75,6 +76,7 @@ fn fits(stream: &File, bytes: usize) -> bool {
         // SAFETY: the request stores one integer, and nothing after a failure.
         unsafe { libc::ioctl(stream.as_raw_fd(), libc::FIONREAD, &raw mut queued) };
     }
+
     // A pipe's capacity is counted in pages, which are on average at least half full, apart from
     // the first and last.
     queued == 0 || 2 * queued as usize + bytes + 3 * libc::PIPE_BUF <= PIPE_BYTES

@@ -100,6 +100,7 @@ impl<'a> SecurityContext<'a> {
                 null_mut(),
             )
         };
+
         self.is_established = major == GSS_S_COMPLETE;
         self.result(major, minor, output)
     }

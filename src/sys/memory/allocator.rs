@@ -25,6 +25,7 @@ unsafe impl GlobalAlloc for Allocator {
         if let Some(block) = from_reserve(layout) {
             return block;
         }
+
         // SAFETY: promised by the caller.
         let block = unsafe { System.alloc(layout) };
         valgrind::keep_reachable(block);
@@ -37,6 +38,7 @@ unsafe impl GlobalAlloc for Allocator {
             unsafe { block.write_bytes(0, layout.size()) };
             return block;
         }
+
         // SAFETY: promised by the caller.
         let block = unsafe { System.alloc_zeroed(layout) };
         valgrind::keep_reachable(block);
@@ -48,6 +50,7 @@ unsafe impl GlobalAlloc for Allocator {
             // SAFETY: promised by the caller.
             return unsafe { move_block(old, layout, bytes) };
         }
+
         valgrind::forget(old);
         // SAFETY: promised by the caller.
         let block = unsafe { System.realloc(old, layout, bytes) };
@@ -60,12 +63,14 @@ unsafe impl GlobalAlloc for Allocator {
             // SAFETY: promised by the caller.
             return unsafe { reserve::free(block, layout) };
         }
+
         // Relaxed: a hint.
         let has_postponed = POSTPONED_COUNT.load(Ordering::Relaxed) > 0;
         if reserve::is_malloc_avoided() {
             // SAFETY: promised by the caller.
             return unsafe { postpone(block) };
         }
+
         if has_postponed {
             free_postponed();
         }
@@ -78,6 +83,7 @@ fn from_reserve(layout: Layout) -> Option<*mut u8> {
     if !reserve::is_wanted() {
         return None;
     }
+
     // A memory checker must see every block.
     if sanitizers::has_sanitizer() || valgrind::is_running() {
         reserve::forgo();

@@ -96,6 +96,7 @@ impl AppendReader {
             "{range:?} is not within {}..{frozen}",
             self.0.first
         );
+
         // SAFETY: the range is inside the mapping and below the frozen offset. Only atomic words
         // change there, and the caller does not include those. The borrow keeps the mapping alive.
         unsafe {

@@ -65,6 +65,7 @@ mod elf {
             let first = libc::getauxval(libc::AT_PHDR) as *const Elf64_Phdr;
             slice::from_raw_parts(first, libc::getauxval(libc::AT_PHNUM) as usize)
         };
+
         let own = segments.iter().find(|segment| segment.p_type == libc::PT_PHDR);
         let address = segments.as_ptr().addr() as u64;
         flags_in(segments, own.map_or(0, |own| address.wrapping_sub(own.p_vaddr)), text)
@@ -75,6 +76,7 @@ mod elf {
         let function = FIND_OBJECT.load(Ordering::Relaxed);
         // SAFETY: it is null or a function of this type.
         let find = unsafe { std::mem::transmute::<*mut c_void, Option<FindObject>>(function) }?;
+
         let mut object = MaybeUninit::<Object>::zeroed();
         // SAFETY: the address is only looked up, and `object` has room for the result.
         if unsafe { find(text.as_ptr(), object.as_mut_ptr()) } != 0 {
@@ -85,14 +87,17 @@ mod elf {
         if !object.start.addr().is_multiple_of(PAGE_BYTES_MIN) {
             return None;
         }
+
         // SAFETY: the object holds `text`, so its first page and its `link_map` are in place.
         let (header, bias) = unsafe { (&*object.start, *object.bias) };
-        let (offset, count) = (header.e_phoff as usize, usize::from(header.e_phnum));
+        let offset = header.e_phoff as usize;
+        let count = usize::from(header.e_phnum);
         let end = offset.checked_add(count * size_of::<Elf64_Phdr>())?;
         // A linker script can leave the headers unmapped.
         if !header.e_ident.starts_with(b"\x7fELF") || end > PAGE_BYTES_MIN {
             return None;
         }
+
         // SAFETY: the program headers are within the first page, and ELF aligns them.
         let segments =
             unsafe { slice::from_raw_parts(object.start.byte_add(offset).cast(), count) };

@@ -9,7 +9,7 @@
 //!
 //! Each table entry belongs to one [`Guarded`], and its range stays mapped while that exists.
 //!
-//! The table covers 4,096 mappings, which is 16 GiB of backlog.
+//! The table covers [`ENTRIES_MAX`] mappings, which is 16 GiB of backlog.
 
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
@@ -62,6 +62,7 @@ impl Guarded {
             if entry.taken.swap(true, Ordering::Acquire) {
                 continue;
             }
+
             // Relaxed, both: `end` publishes them.
             entry.is_dead.store(false, Ordering::Relaxed);
             entry.start.store(start as usize, Ordering::Relaxed);
@@ -117,9 +118,11 @@ pub(in crate::sys) fn absorbs(info: &libc::siginfo_t) -> bool {
         // the faulting access, which then arrives here with its address.
         return is_raised && is_any_unreadable();
     }
+
     // SAFETY: a fault has an address.
     let address = unsafe { info.si_addr() }.addr();
     let Some(entry) = entry_of(address) else { return false };
+
     // The flag is set first, so that a thread that sees the zeros also sees it. Release: pairs with
     // the load in `Guarded::is_dead`.
     entry.is_dead.store(true, Ordering::Release);
@@ -150,6 +153,7 @@ fn replace_page(address: usize) -> bool {
     // Relaxed: set before the handler was installed.
     let page_bytes = PAGE_BYTES.load(Ordering::Relaxed);
     let page = address - address % page_bytes;
+
     let _errno = errno::save();
     // SAFETY: the table shows that the page is in one of our page-aligned mappings, and its
     // contents are already unreadable. The mapping's owner later unmaps the whole range.

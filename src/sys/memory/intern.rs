@@ -52,6 +52,7 @@ impl<const UNITS: usize> Interner<UNITS> {
             Ok(index) => return Some(index),
             Err(last) => last,
         };
+
         let index = self.append(bytes)?;
         // Release: pairs with `search`. Relaxed on failure: only the link is followed.
         while let Err(other) =
@@ -102,10 +103,12 @@ impl<const UNITS: usize> Interner<UNITS> {
         let reserve = |used: u16| used.checked_add(units).filter(|end| usize::from(*end) <= UNITS);
         // Relaxed: only saves a full set the system calls below.
         reserve(self.used.load(Ordering::Relaxed))?;
+
         // A handler that left with `siglongjmp` would leave a gap, at which readers stop.
         let _blocked = signals::block_all();
         // Relaxed: it only makes the reservations disjoint.
         let index = self.used.fetch_update(Ordering::Relaxed, Ordering::Relaxed, reserve).ok()?;
+
         // SAFETY: the reserved units are in bounds, belong to this call, and are not yet published.
         unsafe { self.at(index).copy_from_nonoverlapping(bytes.as_ptr(), bytes.len()) };
         // Release: pairs with the load in `get`.

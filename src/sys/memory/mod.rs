@@ -2,7 +2,7 @@
 //!
 //! The principal type is [`Mapping`](mapping::Mapping). This folder may use only the rest of `sys`.
 //!
-//! It is read when a client opens, to size the arena. An unreadable limit counts as none.
+//! The limit is read when a client opens, to size the arena. An unreadable one counts as none.
 
 pub(crate) mod allocator;
 pub(crate) mod append;

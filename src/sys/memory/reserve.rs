@@ -61,6 +61,7 @@ pub(in crate::sys) fn is_malloc_avoided() -> bool {
     if until == 0 {
         return false;
     }
+
     let is_over = uptime::now().as_millis() as u64 >= until;
     // Relaxed, both: as above.
     !is_over
@@ -82,6 +83,7 @@ pub(in crate::sys) fn allocate(layout: Layout) -> Option<*mut u8> {
     let size = size_of_block(layout)?;
     let left = BYTES_LEFT.get();
     BYTES_LEFT.set(left.saturating_sub(UNIT_BYTES << size));
+
     let units_max = if left > 0 { UNITS } else { SHARED_UNITS };
     let extend = |used: u32| Some(used + (1 << size)).filter(|end| *end <= units_max);
     // Relaxed, both: new units have no earlier owner.
@@ -99,6 +101,7 @@ pub(in crate::sys) fn contains(block: *mut u8) -> bool {
 pub(in crate::sys) unsafe fn free(block: *mut u8, layout: Layout) {
     let Some(size) = size_of_block(layout) else { return };
     let unit = (block.addr() - start().addr()) / UNIT_BYTES;
+
     let push = |head: u64| {
         // Relaxed: the exchange publishes it.
         NEXT[unit].store(head as u32, Ordering::Relaxed);

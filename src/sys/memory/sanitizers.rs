@@ -57,10 +57,12 @@ pub fn call_host(callback: impl FnOnce()) {
     for _ in 0..depth {
         enable_checks();
     }
+
     acquire(&CALLS);
     acquire(&CALLBACKS);
     callback();
     release(&CALLBACKS);
+
     for _ in 0..depth {
         disable_checks();
     }

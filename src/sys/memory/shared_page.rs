@@ -76,6 +76,7 @@ impl Writer {
         let _held = cancel::hold_off();
         let blocked = signals::block_all();
         let lock = LOCK.get_or_init(Mutex::default).lock();
+
         if is_mapped_file() {
             let start = ptr::from_ref(page()).cast_mut().cast();
             // SAFETY: the range is our own private mapping, and only gains a permission.
@@ -94,10 +95,12 @@ impl Writer {
         if ptr::eq(page(), &FALLBACK) {
             return Err(io::ErrorKind::OutOfMemory.into());
         }
+
         let _errno = errno::save();
         let _held = cancel::hold_off();
         let file = map_copy(name)?;
         let metadata = file.metadata()?;
+
         // Relaxed, all: the lock orders them.
         FILE_ID[0].store(metadata.dev(), Ordering::Relaxed);
         FILE_ID[1].store(metadata.ino(), Ordering::Relaxed);
@@ -130,6 +133,7 @@ fn map_copy(name: &CStr) -> io::Result<File> {
         let bytes = piece.each_ref().map(|byte| byte.load(Ordering::Relaxed));
         file.write_all_at(&bytes, (index * PIECE_BYTES) as u64)?;
     }
+
     // Relaxed: the lock orders it. It comes first, for a child that is forked meanwhile.
     IS_MAPPED_FILE.store(true, Ordering::Relaxed);
     // SAFETY: the page is our own mapping, its content stays the same, and the next store comes
@@ -144,6 +148,7 @@ fn close_descriptor() {
     if number == NO_DESCRIPTOR {
         return;
     }
+
     // SAFETY: the application may have closed or reused the number, so it is only examined.
     let file = ManuallyDrop::new(unsafe { File::from_raw_fd(number) });
     // Relaxed: as above.

@@ -48,7 +48,8 @@ pub(crate) fn read_thread_name(buffer: &mut [u8; 64]) {
 pub(crate) fn run_id() -> u64 {
     // SAFETY: the structure consists of integers.
     let mut info = unsafe { std::mem::zeroed::<libc::proc_bsdinfo>() };
-    let (buffer, bytes) = ((&raw mut info).cast(), size_of::<libc::proc_bsdinfo>() as libc::c_int);
+    let buffer = (&raw mut info).cast();
+    let bytes = size_of::<libc::proc_bsdinfo>() as libc::c_int;
     // SAFETY: `buffer` has `bytes` writable bytes.
     unsafe { libc::proc_pidinfo(libc::getpid(), libc::PROC_PIDTBSDINFO, 0, buffer, bytes) };
     info.pbi_start_tvsec * 1_000_000 + info.pbi_start_tvusec

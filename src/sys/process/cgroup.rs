@@ -55,6 +55,7 @@ pub(crate) fn groups(root: &Path, controller: &'static str) -> Vec<Group> {
         if !is_unified && !controllers.split(',').any(|it| it == controller) {
             continue;
         }
+
         let hierarchy = if is_unified { "" } else { controller };
         for path in Path::new(path.trim_start_matches('/')).ancestors() {
             groups.push(Group { mounts: root.join("sys/fs/cgroup"), hierarchy, path: path.into() });

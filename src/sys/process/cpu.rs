@@ -33,6 +33,7 @@ impl CpuSample {
         let status = read("proc/self/status");
         let allowed = status.lines().find_map(|line| line.strip_prefix("Cpus_allowed_list:"));
         let allowed = allowed.unwrap_or_default().trim();
+
         let mut sample = Self { cores: 0, idle_ticks: 0, total_ticks: 0, quotas: quotas(root) };
         for line in read("proc/stat").lines() {
             let Some((name, ticks)) = line.split_once(' ') else { continue };
@@ -49,6 +50,7 @@ impl CpuSample {
         let mut fields = ticks.split(' ').map(|field| field.parse::<u64>().unwrap_or(0));
         let [user, nice, system, idle, io_wait, interrupts, soft_interrupts, stolen] =
             std::array::from_fn(|_| fields.next().unwrap_or(0));
+
         self.cores += 1;
         self.idle_ticks += idle + io_wait;
         self.total_ticks += user + nice + system + idle + io_wait;
@@ -60,9 +62,11 @@ impl CpuSample {
         if self.cores != earlier.cores || self.quotas.len() != earlier.quotas.len() {
             return 0.0;
         }
+
         let idle = self.idle_ticks.saturating_sub(earlier.idle_ticks);
         let total = self.total_ticks.saturating_sub(earlier.total_ticks).max(idle).max(1);
         let mut free = f64::from(self.cores) * idle as f64 / total as f64;
+
         for (quota, before) in self.quotas.iter().zip(&earlier.quotas) {
             let Some((used, used_before)) = quota.used.zip(before.used) else { return 0.0 };
             let used_cores = used.saturating_sub(used_before).div_duration_f64(elapsed);
@@ -94,6 +98,7 @@ fn quota_of(group: &Group) -> Option<Quota> {
         let used = stat.lines().find_map(|line| line.strip_prefix("usage_usec ")?.parse().ok());
         return Some(Quota { cores, used: used.map(Duration::from_micros) });
     }
+
     let quota = group.number("cpu.cfs_quota_us")?;
     let period = group.number("cpu.cfs_period_us")?;
     // `cpuacct` is normally mounted together with `cpu`.

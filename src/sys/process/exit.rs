@@ -114,6 +114,7 @@ mod main_thread {
         if IS_CHECKED.replace(true) || os::thread_id() != u64::from(std::process::id()) {
             return;
         }
+
         // A linker takes only the referenced objects from a static library.
         let module = std::hint::black_box(&raw const CONSTRUCTOR).cast();
         if let Some(register) = weak!("__cxa_thread_atexit_impl", Register) {

@@ -85,8 +85,10 @@ fn assign_generation() -> u64 {
     // Relaxed throughout: the numbers publish no other data. `HIGHEST` is raised first, so that a
     // child forked in between gets a higher generation.
     let next = HIGHEST.fetch_add(1, Ordering::Relaxed) + 1;
-    word.compare_exchange(0, next, Ordering::Relaxed, Ordering::Relaxed)
-        .map_or_else(|n| n, |_| next)
+    match word.compare_exchange(0, next, Ordering::Relaxed, Ordering::Relaxed) {
+        Ok(_) => next,
+        Err(assigned) => assigned,
+    }
 }
 
 /// Returns the page that is used to detect forks. The first call maps it and registers the
@@ -95,9 +97,11 @@ fn page() -> &'static Page {
     if let Some(known) = mapped_page() {
         return known;
     }
+
     let fresh = map_page();
     // SAFETY: the handler only accesses atomics, which is allowed in a forked child.
     unsafe { libc::pthread_atfork(None, None, Some(wipe)) };
+
     // A thread that loses this race leaks its page, and the handler runs twice without harm.
     // AcqRel/Acquire: pairs with the load in `mapped_page`.
     let known = PAGE.compare_exchange(ptr::null_mut(), fresh, Ordering::AcqRel, Ordering::Acquire);
@@ -114,10 +118,12 @@ fn map_page() -> *mut Page {
     let Ok(mut mapping) = MmapOptions::new().len(4096).map_anon() else {
         return Box::into_raw(Box::new(contents));
     };
+
     let start = mapping.as_mut_ptr();
     std::mem::forget(mapping);
     // SAFETY: the range is the whole page that was just mapped, and zeros are a valid `Page`.
     let _unreliable = unsafe { os::advise(start, 4096, Advice::WipeOnFork) };
+
     let page = start.cast::<Page>();
     // SAFETY: the mapping is aligned, larger than a `Page`, and not shared yet.
     unsafe { page.write(contents) };

@@ -100,7 +100,9 @@ pub(crate) fn user_outside() -> String {
 /// cover `user`.
 fn outside(line: &str, user: u64) -> Option<u64> {
     let mut numbers = line.split_whitespace().map(|number| number.parse::<u64>().ok());
-    let (inside, outside, count) = (numbers.next()??, numbers.next()??, numbers.next()??);
+    let inside = numbers.next()??;
+    let outside = numbers.next()??;
+    let count = numbers.next()??;
     (inside..inside.checked_add(count)?).contains(&user).then(|| outside + (user - inside))
 }
 

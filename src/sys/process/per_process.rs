@@ -10,7 +10,13 @@ use crate::sys::process::fork;
 /// new one instead of using its parent's.
 ///
 /// It is a linked list of values, each tagged with the `fork::generation` of its process.
-pub(crate) struct PerProcess<T>(OnceBox<(u64, T, Box<PerProcess<T>>)>);
+pub(crate) struct PerProcess<T>(OnceBox<Node<T>>);
+
+struct Node<T> {
+    generation: u64,
+    value: T,
+    next: Box<PerProcess<T>>,
+}
 
 impl<T> PerProcess<T> {
     pub(crate) const fn new() -> Self {
@@ -21,22 +27,26 @@ impl<T> PerProcess<T> {
     pub(crate) fn get(&self) -> Option<&T> {
         let mut link = self;
         loop {
-            let (owner, value, next) = link.0.get()?;
-            if *owner == fork::generation() {
-                return Some(value);
+            let node = link.0.get()?;
+            if node.generation == fork::generation() {
+                return Some(&node.value);
             }
-            link = next;
+            link = &node.next;
         }
     }
 
     /// Returns this process's value. Racing threads may each call `create`; one result is kept.
     pub(crate) fn get_or_init(&self, create: impl Fn() -> T) -> &T {
-        let (generation, mut link) = (fork::generation(), self);
+        let generation = fork::generation();
+        let mut link = self;
         loop {
             match link.0.get() {
-                Some((owner, value, _)) if *owner == generation => return value,
-                Some((_, _, next)) => link = next,
-                None => drop(link.0.set(Box::new((generation, create(), Box::new(Self::new()))))),
+                Some(node) if node.generation == generation => return &node.value,
+                Some(node) => link = &node.next,
+                None => {
+                    let node = Node { generation, value: create(), next: Box::new(Self::new()) };
+                    let _lost_race = link.0.set(Box::new(node));
+                }
             }
         }
     }

@@ -132,17 +132,19 @@ pub(crate) fn install_guard() {
 /// Makes the selected signals call `hooks`. Ignored signals stay ignored.
 pub(crate) fn install_hooks(hooks: Hooks, selection: Selection) {
     let _installed_before = HOOKS.set(Box::new(hooks));
+
     for slot in &SLOTS {
         let is_selected = slot.signal == libc::SIGABRT
-            || selection.faults && FAULTS.contains(&slot.signal)
-            || selection.stop_requests && STOP_REQUESTS.contains(&slot.signal);
+            || (selection.faults && FAULTS.contains(&slot.signal))
+            || (selection.stop_requests && STOP_REQUESTS.contains(&slot.signal));
         // Relaxed: the flag guards no data.
         if !is_selected || slot.has_hooks.load(Ordering::Relaxed) {
             continue;
         }
+
         let Some(action) = signals::action_of(slot.signal) else { continue };
         let is_left_alone = slot.signal == libc::SIGABRT && !selection.stop_requests;
-        if action.sa_sigaction == SIG_DFL || is_function(&action) && !is_left_alone {
+        if action.sa_sigaction == SIG_DFL || (is_function(&action) && !is_left_alone) {
             // Relaxed: as above.
             slot.has_hooks.store(true, Ordering::Relaxed);
             slot.install();
@@ -157,6 +159,7 @@ pub(crate) fn on_this_thread() -> Handler {
         if !mark.is_set() {
             return Handler::None;
         }
+
         let is_unblocked = BLOCKED.get() != 0 && !signals::is_blocked(BLOCKED.get());
         if !is_unblocked && !mark.is_abandoned(Vantage::here()) {
             return Handler::Running;
@@ -185,11 +188,13 @@ impl Slot {
         if self.previous.get().is_some() {
             return;
         }
+
         crate::sys::module::pin();
         let Some(previous) = signals::action_of(self.signal) else { return };
         if self.previous.set(Box::new(previous)).is_err() {
             return;
         }
+
         let mut action = previous;
         action.sa_sigaction = our_handler();
         // The kernel would remove our handler together with the application's.
@@ -216,14 +221,16 @@ impl Slot {
         if is_function(previous) && !is_spent {
             return self.call(previous, delivery);
         }
+
         // The kernel kills a process for a fault even if it ignores the signal.
         let is_fault = FAULTS.contains(&self.signal) && delivery.is_fault();
         if previous.sa_sigaction == SIG_IGN && !is_fault {
             return;
         }
+
         self.run_hook(|hooks| (hooks.before)());
-        let may_be_fault = is_fault || FAULTS.contains(&self.signal) && !delivery.has_info;
-        if delivery.is_direct || may_be_fault && is_endless(delivery) {
+        let may_be_fault = is_fault || (FAULTS.contains(&self.signal) && !delivery.has_info);
+        if delivery.is_direct || (may_be_fault && is_endless(delivery)) {
             self.apply_default(is_fault);
         }
         self.run_hook(|hooks| (hooks.after)());
@@ -234,9 +241,11 @@ impl Slot {
         if !is_fault && std::process::id() == 1 {
             return;
         }
+
         self.note_death();
         // SAFETY: all zeros is the default action.
         set_action(self.signal, &unsafe { MaybeUninit::zeroed().assume_init() });
+
         // Returning repeats a faulting access, but any other signal must be raised again.
         if !is_fault || !matches!(self.signal, libc::SIGBUS | libc::SIGSEGV) {
             // SAFETY: sends a signal to this thread.
@@ -254,11 +263,13 @@ impl Slot {
             BLOCKED.set(if signals::is_blocked(self.signal) { self.signal } else { 0 });
             HANDLER.with(|mark| mark.set(&canary));
         }
-        let abort_action = FAULTS.contains(&self.signal).then(make_room_for_abort).flatten();
+
+        let abort_action = if FAULTS.contains(&self.signal) { make_room_for_abort() } else { None };
         delivery.pass_to(previous, self.signal);
         if let Some(ours) = &abort_action {
             set_action(libc::SIGABRT, ours);
         }
+
         // A crash handler restores the default action, and then returns or raises the signal.
         let is_default = |action: libc::sigaction| action.sa_sigaction == SIG_DFL;
         if self.hooks().is_some()
@@ -267,6 +278,7 @@ impl Slot {
         {
             self.note_death();
         }
+
         if is_outermost {
             HANDLER.with(Mark::clear);
             self.run_hook(|hooks| (hooks.after)());
@@ -318,6 +330,7 @@ impl Delivery {
             let handler: extern "C" fn(c_int) = unsafe { std::mem::transmute(action.sa_sigaction) };
             return handler(signal);
         }
+
         if self.has_info {
             let is_heir = self.is_direct && action.sa_flags & OWN_FLAGS == OWN_FLAGS;
             // SAFETY: the structure is valid, and belongs to this delivery.
@@ -326,6 +339,7 @@ impl Delivery {
                 *code = if is_heir { HANDED_OVER } else { 0 };
             }
         }
+
         // SAFETY: the application has installed it as a handler of this kind.
         let handler: WithInfo = unsafe { std::mem::transmute(action.sa_sigaction) };
         handler(signal, self.info, self.context);
@@ -371,6 +385,7 @@ fn is_endless(delivery: Delivery) -> bool {
             unsafe { delivery.context.byte_add(offset).cast::<[u8; REGISTER_BYTES]>().read() };
         hash = twox_hash::XxHash32::oneshot(0, &registers).into();
     }
+
     let is_same = LAST_FAULT.replace(hash) == hash;
     REPEATS.set(if is_same { REPEATS.get() + 1 } else { 0 });
     REPEATS.get() >= REPEATS_MAX
@@ -382,7 +397,10 @@ fn is_endless(delivery: Delivery) -> bool {
 /// a second handler did not fit, its fault would restart the first for ever.
 fn make_room_for_abort() -> Option<libc::sigaction> {
     let previous = Slot::of(libc::SIGABRT)?.previous.get()?;
-    signal_stack::room().filter(|bytes| *bytes < NESTED_HANDLER_BYTES)?;
+    if signal_stack::room()? >= NESTED_HANDLER_BYTES {
+        return None;
+    }
+
     let ours = signals::action_of(libc::SIGABRT).filter(|it| it.sa_sigaction == our_handler())?;
     set_action(libc::SIGABRT, previous);
     Some(ours)

@@ -40,11 +40,13 @@ impl Addresses {
     fn with_frame(self, frame: usize, signal_stack: Range<usize>) -> Self {
         let mut lowest = frame.saturating_sub(KNOWN_BYTES_BELOW);
         let mut highest = frame.saturating_add(KNOWN_BYTES_ABOVE);
+
         let gap = self.lowest.saturating_sub(frame).max(frame.saturating_sub(self.highest));
         if gap <= GAP_BYTES_MAX {
             lowest = lowest.min(self.lowest);
             highest = highest.max(self.highest);
         }
+
         if signal_stack.end <= frame {
             lowest = lowest.max(signal_stack.end);
         } else if frame < signal_stack.start {
@@ -100,6 +102,7 @@ fn run<T>(body: impl FnOnce() -> T) -> T {
     body()
 }
 
+/// Not inlined for the same reason as [`run`].
 #[cold]
 #[inline(never)]
 fn check_and_run<T>(body: impl FnOnce() -> T, signals: Signals) -> T {
@@ -120,6 +123,7 @@ fn run_where_it_fits(signals: Signals, body: &mut dyn FnMut()) {
         ORDINARY.set(ORDINARY.get().with_frame(stack_address(), addresses_of(&signal_stack)));
         return body();
     }
+
     // Once the thread has left its signal stack, the kernel would start the next handler at the top
     // of it, over the frames of this one. So signals stay blocked unless that stack is disabled.
     let mut blocked = Some(signals::block_all());
@@ -128,6 +132,7 @@ fn run_where_it_fits(signals: Signals, body: &mut dyn FnMut()) {
     };
     // SAFETY: the page is the first of our mapping, and only serves as a guard.
     unsafe { libc::mprotect(stack.as_mut_ptr().cast(), page_bytes(), libc::PROT_NONE) };
+
     let mut on_new_stack = || {
         set_signal_stack(libc::stack_t { ss_flags: libc::SS_DISABLE, ..signal_stack });
         if signals == Signals::Handled {
@@ -140,6 +145,7 @@ fn run_where_it_fits(signals: Signals, body: &mut dyn FnMut()) {
         blocked.get_or_insert_with(signals::block_all);
         set_signal_stack(libc::stack_t { ss_flags: 0, ..signal_stack });
     };
+
     let mut on_new_stack: &mut dyn FnMut() = &mut on_new_stack;
     // SAFETY: the end of a mapping is aligned, the mapping outlives the call, and `enter` gets the
     // argument that it expects.

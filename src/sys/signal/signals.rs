@@ -31,11 +31,13 @@ pub fn block_all() -> Blocked {
         // SAFETY: the set was initialised above and the signal's number is valid.
         unsafe { libc::sigdelset(mask.as_mut_ptr(), signal) };
     }
+
     // SAFETY: `mask` is initialised, `previous` has room; with valid arguments the call cannot
     // fail.
     unsafe { libc::pthread_sigmask(libc::SIG_SETMASK, mask.as_ptr(), previous.as_mut_ptr()) };
     // SAFETY: `pthread_sigmask` wrote the previous mask.
     let (mask, previous) = unsafe { (mask.assume_init(), previous.assume_init()) };
+
     // The kernel never blocks these two.
     let mut signals = (1..=SIGNAL_MAX).filter(|it| ![libc::SIGKILL, libc::SIGSTOP].contains(it));
     let has_changed = signals.any(|signal| has(&mask, signal) != has(&previous, signal));
@@ -56,6 +58,7 @@ pub(crate) fn discard_raised_with(error: &io::Error) {
         io::ErrorKind::FileTooLarge => libc::SIGXFSZ,
         _ => return,
     };
+
     let mut set = MaybeUninit::<libc::sigset_t>::uninit();
     // SAFETY: `sigemptyset` initialises the set, and the signal's number is valid.
     let set = unsafe {
@@ -98,6 +101,7 @@ pub(crate) fn block_file_size_signal() -> FileSizeGuard {
         libc::sigaddset(set.as_mut_ptr(), libc::SIGXFSZ);
         libc::pthread_sigmask(libc::SIG_BLOCK, set.as_ptr(), previous.as_mut_ptr());
     }
+
     // SAFETY: the calls above initialised both.
     let (set, previous) = unsafe { (set.assume_init(), previous.assume_init()) };
     FileSizeGuard { ours: (!waited).then_some(set), _blocked: Blocked { previous: Some(previous) } }
@@ -129,13 +133,14 @@ pub(crate) fn in_handler() -> InHandler {
     let mask = current_mask();
     let blocks_any = (1..=SIGNAL_MAX).any(|signal| has(&mask, signal));
     let mut verdict = if blocks_any { InHandler::Possibly } else { InHandler::No };
+
     for signal in STOP_REQUESTS {
         let Some(action) = action_of(signal) else { continue };
         let is_default = action.sa_sigaction == libc::SIG_DFL;
         // A one-shot action keeps its flags when it has been used.
         let is_used = is_default && action.sa_flags & libc::SA_RESETHAND != 0;
         let has_handler = !is_default && action.sa_sigaction != libc::SIG_IGN;
-        if is_used || has_handler && has(&mask, signal) {
+        if is_used || (has_handler && has(&mask, signal)) {
             return InHandler::Probably;
         }
         if has_handler && action.sa_flags & libc::SA_NODEFER != 0 {

@@ -41,6 +41,7 @@ fn own_stack() -> Range<usize> {
         let Range { start, end } = signal_stack::with_room(os::thread_stack).unwrap_or_default();
         [start.max(end.saturating_sub(STACK_BYTES_MAX)), end]
     };
+
     let [start, end] = OWN_STACK.get().unwrap_or_else(look_up);
     OWN_STACK.set(Some([start, end]));
     start..end
@@ -157,6 +158,7 @@ fn is_passed(
     if !own.contains(&position) {
         return false;
     }
+
     let [_, current] = signal_stacks;
     if own.contains(&canary) { canary <= position } else { current.contains(&canary) }
 }
@@ -187,6 +189,7 @@ impl<T> MarkedCell<T> {
                 return None;
             }
         }
+
         let _borrow = Borrow::new(&self.reader, &canary);
         // SAFETY: no call is changing the value, and the mark keeps any from starting.
         Some(body(unsafe { &*self.value.get() }))
@@ -202,6 +205,7 @@ impl<T> MarkedCell<T> {
                 return None;
             }
         }
+
         let _borrow = Borrow::new(&self.writer, &canary);
         // SAFETY: no call is using the value, and the mark keeps any from starting.
         Some(body(unsafe { &mut *self.value.get() }))

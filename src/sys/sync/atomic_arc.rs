@@ -46,17 +46,21 @@ impl<T> AtomicArc<T> {
         if self.value.load(Ordering::Relaxed).is_null() {
             return None;
         }
+
         let enter = |readers| Some(fork::generation() << COUNT_BITS | (count_in(readers) + 1));
         // SeqCst, all: either a writer sees this reader, or the reader sees the new value.
         let _always = self.readers.fetch_update(Ordering::SeqCst, Ordering::SeqCst, enter);
         let value = self.value.load(Ordering::SeqCst);
-        let shared = (!value.is_null()).then(|| {
+        let shared = if value.is_null() {
+            None
+        } else {
             // SAFETY: a writer keeps the cell's reference until this reader has left.
             unsafe {
                 Arc::increment_strong_count(value);
-                Arc::from_raw(value)
+                Some(Arc::from_raw(value))
             }
-        });
+        };
+
         // Release: pairs with `reclaim`.
         self.readers.fetch_sub(1, Ordering::Release);
         shared
@@ -75,6 +79,7 @@ impl<T> AtomicArc<T> {
         // SeqCst: see `load`. Relaxed: a failure reads nothing.
         let outcome =
             self.value.compare_exchange(current, new, Ordering::SeqCst, Ordering::Relaxed);
+
         match outcome {
             Ok(old) => drop(self.reclaim(old)),
             // SAFETY: the pointer is from `into_raw`, and no other thread has seen it.
@@ -90,6 +95,7 @@ impl<T> AtomicArc<T> {
         if old.is_null() {
             return None;
         }
+
         // SAFETY: the pointer is from `into_raw`, and this thread has removed it from the cell.
         let old = unsafe { Arc::from_raw(old) };
         for attempt in 0..SPINS_MAX + PAUSES_MAX {
@@ -102,6 +108,7 @@ impl<T> AtomicArc<T> {
                 std::thread::sleep(PAUSE);
             }
         }
+
         std::mem::forget(old.clone());
         Some(old)
     }

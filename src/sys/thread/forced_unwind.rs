@@ -58,7 +58,8 @@ mod glibc {
     impl Handler {
         #[cold]
         fn push() -> Self {
-            let (argument, previous) = (ptr::null_mut(), ptr::null_mut());
+            let argument = ptr::null_mut();
+            let previous = ptr::null_mut();
             let buffer = Buffer { routine: None, argument, cancel_type: 0, previous };
             let buffer = Box::into_raw(Box::new(buffer));
             // SAFETY: the buffer stays allocated until `drop` has removed it from the list.

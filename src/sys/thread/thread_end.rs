@@ -47,6 +47,7 @@ thread_local! {
 /// If the process has used all its 1,024 keys, the hook runs among the thread-local destructors.
 pub fn call_at_end(purpose: Purpose, hook: fn()) {
     HOOKS.with(|hooks| hooks[purpose as usize].set(Some(hook)));
+
     let has_key = KEY.get().copied().or_else(create_key).is_some_and(|key| {
         // SAFETY: the key is never deleted, and its value only has to be other than null.
         unsafe { libc::pthread_setspecific(key, std::ptr::dangling()) == 0 }
@@ -74,6 +75,7 @@ fn create_key() -> Option<libc::pthread_key_t> {
     if unsafe { libc::pthread_key_create(&raw mut key, Some(end)) } != 0 {
         return None;
     }
+
     match KEY.set(Box::new(key)) {
         Ok(()) => Some(key),
         Err(_other_was_faster) => {

@@ -26,6 +26,7 @@ pub(crate) fn find() -> Option<Range<usize>> {
     let is_main = os::thread_id() == u64::from(std::process::id());
     // SAFETY: it has no preconditions.
     let control_block = unsafe { libc::pthread_self() } as usize;
+
     let mut below = Mapping::default();
     find_mapping(|mapping| {
         let Range { start, end } = mapping.addresses;
@@ -38,6 +39,7 @@ pub(crate) fn find() -> Option<Range<usize>> {
         if !is_main && has_guard && mapping.addresses.contains(&control_block) {
             return Some(start..control_block);
         }
+
         below = mapping;
         None
     })
@@ -56,6 +58,7 @@ fn find_mapping<T>(mut select: impl FnMut(Mapping) -> Option<T>) -> Option<T> {
     let mut chunk = [0; 1024];
     let mut line = [0; LINE_BYTES];
     let mut length = 0;
+
     loop {
         let bytes = file.read(&mut chunk).ok().filter(|bytes| *bytes > 0)?;
         for &byte in &chunk[..bytes] {

@@ -82,7 +82,10 @@ impl Mapping {
             }
             Err(io::ErrorKind::StorageFull.into())
         });
-        mapped.inspect_err(|_| discard(&file, path))
+        if mapped.is_err() {
+            discard(&file, path);
+        }
+        mapped
     }
 
     /// Whether the mapping was made by [`Mapping::create_sparse`], so that its pages must be
@@ -128,6 +131,7 @@ impl Mapping {
         if !file.metadata()?.is_file() {
             return Err(io::ErrorKind::InvalidInput.into());
         }
+
         ReopeningFile::new(file, path).with(|file| Mapping::of_file(file, file.metadata()?.len()))
     }
 
@@ -138,8 +142,12 @@ impl Mapping {
     /// `InvalidInput` for zero bytes, or an error of `mmap`.
     pub fn anonymous(bytes: u64) -> io::Result<Mapping> {
         let map = MmapOptions::new().len(mappable(bytes)?).map_anon()?;
-        let (file_id, allocation) = (FileId::default(), Allocation::Complete);
-        Ok(Mapping { guarded: Guarded::default(), map: map.into(), file_id, allocation })
+        Ok(Mapping {
+            guarded: Guarded::default(),
+            map: map.into(),
+            file_id: FileId::default(),
+            allocation: Allocation::Complete,
+        })
     }
 
     /// Maps the first `bytes` of a file that this user has created.
