@@ -177,8 +177,8 @@ pub(super) fn round_fixed(number: f64, precision: usize) -> Option<(u64, u64)> {
     const UNITS: [u32; FIXED_PRECISION_MAX + 1] =
         [1, 10, 100, 1_000, 10_000, 100_000, 1_000_000, 10_000_000, 100_000_000, 1_000_000_000];
 
-    // Within these bounds, the arithmetic below cannot overflow.
     let unit = u64::from(*UNITS.get(precision)?);
+    // Within these bounds, the arithmetic below cannot overflow.
     if !(1e-9..1e10).contains(&number) {
         return None;
     }
