@@ -41,7 +41,9 @@ pub(crate) fn stream(
     client: Option<&Client>,
     topic: Option<&str>,
 ) -> Result<StreamId, Box<dyn Error>> {
-    topic.map_or(Ok(()), Client::check_stream_name)?;
+    if let Some(topic) = topic {
+        Client::check_stream_name(topic)?;
+    }
     Ok(match (client, topic) {
         (Some(client), Some(topic)) => AdapterApi::of(&client.stream(topic)?).stream_id(),
         (Some(client), None) => AdapterApi::of(client).stream_id(),

@@ -74,11 +74,13 @@ impl DropReports {
         let mut slice = Slice::default();
         for entry in self.entries.iter_mut().filter(|one| one.reported < one.loss.count()) {
             entry.reported = entry.loss.count();
-            let (count, cause) = (entry.reported, entry.loss.cause.name());
+            let count = entry.reported;
+            let cause = entry.loss.cause.name();
             let body =
                 format!("logdrive: the sidecar dropped {count} input records in total ({cause})");
             let Loss { instance, cause, .. } = entry.loss;
             let total = LostTotal { instance, cause, total: count, end: 0 }.to_string();
+
             ends.report(&entry.loss);
             slice.push(&Record {
                 severity: Severity::Error,
@@ -97,14 +99,20 @@ impl DropReports {
 
     /// Records that all reports so far are in the spool.
     pub(crate) fn commit(&mut self) {
-        self.entries.iter_mut().for_each(|entry| entry.committed = entry.reported);
+        for entry in &mut self.entries {
+            entry.committed = entry.reported;
+        }
     }
 
     /// Writes the uncommitted reports to the file, if they have changed.
     pub(crate) fn save(&mut self) -> io::Result<()> {
         let pending = self.entries.iter().filter(|one| one.committed < one.loss.count());
         let bytes: Vec<u8> = pending.flat_map(|entry| entry.loss.to_header()).collect();
-        let Some(path) = self.path.as_ref().filter(|_| bytes != self.saved) else { return Ok(()) };
+        let Some(path) = &self.path else { return Ok(()) };
+        if bytes == self.saved {
+            return Ok(());
+        }
+
         if bytes.is_empty() {
             remove_if_exists(path)?;
         } else {

@@ -20,15 +20,22 @@ struct Run {
     first: u64,
 }
 
+/// A slice that is sealed but not yet committed.
+struct Sealed {
+    /// Maps positions in the input queue to record indices in the slice.
+    runs: Vec<Run>,
+    /// The stream of each record.
+    streams: Vec<StreamId>,
+}
+
 #[derive(Default)]
 pub(crate) struct RecordNumbers {
     is_enabled: bool,
     /// Maps positions in the input queue to record indices in the slice that the batcher is
     /// filling.
     open: Vec<Run>,
-    /// One item per slice that is sealed but not yet committed, oldest first: the mapping from
-    /// input queue positions to record indices in the slice, and the stream of each record.
-    sealed: VecDeque<(Vec<Run>, Vec<StreamId>)>,
+    /// Oldest first.
+    sealed: VecDeque<Sealed>,
     /// Maps the input queue positions of committed records to their record numbers, oldest first.
     committed: VecDeque<Run>,
 }
@@ -43,23 +50,32 @@ impl RecordNumbers {
     /// Notes that the records at `positions` in the input queue were appended to the batcher's
     /// current slice, starting at record `index` of the slice.
     pub(super) fn drain(&mut self, positions: Range<u64>, index: u32) {
-        self.open.extend(self.is_enabled.then_some(Run { positions, first: index.into() }));
+        if self.is_enabled {
+            self.open.push(Run { positions, first: index.into() });
+        }
     }
 
     pub(super) fn seal(&mut self, streams: impl Iterator<Item = StreamId>) {
         let streams = if self.open.is_empty() { Vec::new() } else { streams.collect() };
-        self.sealed.push_back((std::mem::take(&mut self.open), streams));
+        self.sealed.push_back(Sealed { runs: std::mem::take(&mut self.open), streams });
     }
 
     /// Stores the record numbers that the records of the oldest sealed slice were given. `batches`
     /// yields the stream and the record numbers of each batch that was made from the slice.
     pub(super) fn commit(&mut self, batches: impl Iterator<Item = (StreamId, Range<u64>)>) {
-        let oldest = self.sealed.pop_front();
-        let Some((runs, streams)) = oldest.filter(|(runs, _)| !runs.is_empty()) else { return };
+        let Some(Sealed { runs, streams }) = self.sealed.pop_front() else { return };
+        if runs.is_empty() {
+            return;
+        }
+
+        // Each record of the slice has the next unused number of its stream.
         let mut unused = BTreeMap::<_, VecDeque<u64>>::new();
-        batches.for_each(|(stream, numbers)| unused.entry(stream).or_default().extend(numbers));
+        for (stream, numbers) in batches {
+            unused.entry(stream).or_default().extend(numbers);
+        }
         let numbers: Vec<_> =
             streams.iter().map_while(|stream| unused.get_mut(stream)?.pop_front()).collect();
+
         for run in runs {
             for (position, number) in run.positions.zip(numbers.iter().skip(run.first as usize)) {
                 match self.committed.back_mut() {
@@ -74,6 +90,7 @@ impl RecordNumbers {
                 }
             }
         }
+
         self.committed.drain(..self.committed.len().saturating_sub(RUNS_MAX));
     }
 

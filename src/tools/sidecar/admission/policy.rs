@@ -115,15 +115,18 @@ pub(crate) struct RecordLimits {
 
 impl RecordLimits {
     pub(crate) fn of(settings: &Settings) -> Self {
+        let model = if !settings.sends_types() {
+            Model::Strings
+        } else if *settings.target.scheme == OTLP {
+            Model::Otlp
+        } else {
+            Model::Typed
+        };
         Self {
             record_bytes: settings.ring.record_bytes_max as usize,
             batch_bytes: settings.batch.bytes_max as usize / 10 * 9,
             escapes: settings.batch.format != Format::Text,
-            model: match settings.sends_types() {
-                true if *settings.target.scheme == OTLP => Model::Otlp,
-                true => Model::Typed,
-                false => Model::Strings,
-            },
+            model,
             is_syslog: *settings.target.scheme == SYSLOG,
         }
     }
@@ -135,17 +138,21 @@ impl RecordLimits {
         let used = attributes.as_bytes().len() + PART_BYTES;
         // Every part repeats the attributes. Making the text at least as large bounds the overhead.
         let wanted = self.record_bytes.saturating_sub(used).max(used);
+
+        // Most records fit even if every byte is escaped, and need not be measured.
         let doubles = attributes.filter(|(_, value)| value.kind() == Kind::Double).count();
-        if (used + wanted.min(text.len())) * ESCAPE_FACTOR + doubles * DOUBLE_BYTES_MAX
-            <= self.batch_bytes
-        {
+        let worst_case =
+            (used + wanted.min(text.len())) * ESCAPE_FACTOR + doubles * DOUBLE_BYTES_MAX;
+        if worst_case <= self.batch_bytes {
             return Some(wanted);
         }
+
         let size: fn(&[u8]) -> usize = if self.escapes { escaped_size } else { <[u8]>::len };
         let free = self.batch_bytes.checked_sub(size_of(attributes, size) + PART_BYTES)?;
         if size(text) <= free {
             return Some(wanted);
         }
+
         let safe = if self.escapes { free / ESCAPE_FACTOR } else { free };
         (free >= self.batch_bytes / 2).then_some(wanted.min(safe))
     }
@@ -233,40 +240,59 @@ impl Policy {
             records.filtered += 1;
             return None;
         }
+
         let mut all = FieldsBuf::unbounded();
-        self.attributes.iter().for_each(|(name, text)| all.push(name, Value::String(text)));
-        message.attributes.iter().for_each(|it| all.push(&*it.name, Value::String(&it.value)));
-        message.fields.iter().for_each(|fields| all.extend(*fields));
+        for (name, text) in &self.attributes {
+            all.push(name, Value::String(text));
+        }
+        for attribute in message.attributes {
+            all.push(&*attribute.name, Value::String(&attribute.value));
+        }
+        for fields in message.fields {
+            all.extend(*fields);
+        }
+
         let mut limit = self.limits.text_bytes(all.fields(), message.text);
         if limit.is_none_or(|limit| message.text.len() > limit) {
             // Only the text of a typed body can be split.
             let mut rest = FieldsBuf::unbounded();
             let kept = all.fields().filter(|(name, _)| *name != relay::BODY_NAME.as_bytes());
-            kept.for_each(|(name, value)| rest.push(name, value));
-            (limit, all) = (self.limits.text_bytes(rest.fields(), message.text), rest);
+            for (name, value) in kept {
+                rest.push(name, value);
+            }
+            limit = self.limits.text_bytes(rest.fields(), message.text);
+            all = rest;
         }
+
         let is_valid = count_of(all.fields()) <= Attribute::COUNT_MAX + self.attributes.len();
         let Some(limit) = limit.filter(|_| is_valid) else {
             records.oversized += 1;
             records.bytes += all.fields().as_bytes().len();
             return None;
         };
+
         let mut push = |fields: Fields<'_>, text: &[u8]| {
-            let (severity, stream) = (message.severity, self.stream);
-            let body = Structured { fields, time: None, text };
-            let record = Record { severity, stream, ticks: 0, key: None, attributes: &[], body };
+            let record = Record {
+                severity: message.severity,
+                stream: self.stream,
+                ticks: 0,
+                key: None,
+                attributes: &[],
+                body: Structured { fields, time: None, text },
+            };
             records.push(&record, message.wall_nanos);
         };
         if first_part.is_none() && message.text.len() <= limit {
             push(all.fields(), message.text);
             return Some(part);
         }
+
         let mut rest = message.text;
         while !rest.is_empty() {
-            let text;
-            (text, rest) = rest.split_at(char_boundary(rest, limit));
+            let (text, after) = rest.split_at(char_boundary(rest, limit));
             push(self.numbered(all.fields(), part).fields(), text);
             part = part.saturating_add(1);
+            rest = after;
         }
         Some(part)
     }
@@ -275,7 +301,8 @@ impl Policy {
     /// destination, the part number is also appended to the record's ID, so that the parts do not
     /// look like duplicates.
     fn numbered(&self, attributes: Fields<'_>, part: u32) -> FieldsBuf {
-        let (mut out, number) = (FieldsBuf::unbounded(), part.to_string());
+        let number = part.to_string();
+        let mut out = FieldsBuf::unbounded();
         for (name, value) in attributes {
             match (self.limits.model, value) {
                 (Model::Otlp, Value::String(id)) if name == relay::ID_NAME.as_bytes() => {

@@ -183,6 +183,7 @@ impl Queue {
                 return None;
             }
         }
+
         for slice in records.chunks {
             state.append(slice, &kind);
         }
@@ -190,6 +191,7 @@ impl Queue {
             let last = state.chunks.pop_back().unwrap_or_default();
             state.chunks.push_back(Chunk { cursor: Some(cursor), ..last });
         }
+
         self.publish_room(&state);
         if let Some(sleeper) = state.sleeper.take() {
             sleeper.unpark();
@@ -204,7 +206,9 @@ impl Queue {
 
     /// Counts lost input in the pipeline's statistics and reports it to the destination.
     pub(crate) fn count_dropped(&self, reason: DropReason, count: u64) {
-        if let Some(counters) = self.counters.get().filter(|_| count > 0) {
+        if count > 0
+            && let Some(counters) = self.counters.get()
+        {
             counters.inputs.add_dropped(reason.name(), count);
             self.drops.lock().add(reason, count);
         }
@@ -230,6 +234,7 @@ impl Queue {
             ));
             self.count_dropped(DropReason::Overflow, lost);
         }
+
         if let Err(error) = self.drops.lock().save() {
             service::warn(&format!("cannot save drop counts for the next run: {error}"));
         }
@@ -241,16 +246,17 @@ impl Queue {
 
 impl State {
     fn append(&mut self, records: Slice, kind: &InputKind) {
-        let (count, bytes) = (u64::from(records.records()), records.bytes());
-        let mut chunk = match backport::pop_back_if(&mut self.chunks, |last| {
-            last.records.bytes() + bytes <= CHUNK_BYTES
-        }) {
+        let count = u64::from(records.records());
+        let bytes = records.bytes();
+        let has_room = |last: &mut Chunk| last.records.bytes() + bytes <= CHUNK_BYTES;
+        let mut chunk = match backport::pop_back_if(&mut self.chunks, has_room) {
             Some(mut last) => {
                 last.records.append(&records, 0);
                 last
             }
             None => Chunk { records, ..Chunk::default() },
         };
+
         if let InputKind::Datagram(_) = kind {
             chunk.datagram_bytes += bytes;
             self.datagram_bytes += bytes;
@@ -266,6 +272,14 @@ impl State {
     }
 }
 
+/// A chunk that the batcher has taken but not committed.
+struct InFlight {
+    /// The sequence number of its last record.
+    last: u64,
+    /// How many of its records the client would not send again.
+    unrepeatable: u64,
+}
+
 /// The batcher's end of the queue.
 struct QueueSource {
     queue: Arc<Queue>,
@@ -278,9 +292,7 @@ struct QueueSource {
     /// The cursor of the newest journal entry handed to the batcher, until a slice is sealed with
     /// it.
     cursor: Option<String>,
-    /// One item per chunk that the batcher has taken but not committed: the sequence number of its
-    /// last record, and how many of its records the client would not send again.
-    in_flight: VecDeque<(u64, u64)>,
+    in_flight: VecDeque<InFlight>,
     /// The sequence number of the newest queued loss report. `None` once it is in the spool.
     report: Option<u64>,
     report_at: Moment,
@@ -340,14 +352,17 @@ impl RecordSource for QueueSource {
             state.datagram_bytes -= chunk.datagram_bytes;
             state.backlog_bytes -= chunk.records.bytes() - chunk.datagram_bytes;
             self.cursor = chunk.cursor.or(self.cursor.take());
+
             if !chunk.records.is_empty() {
                 let start = self.drained;
                 self.drained += u64::from(chunk.records.records());
                 self.queue.numbers.lock().drain(start..self.drained, slice.records());
-                self.in_flight.push_back((self.drained, chunk.unrepeatable));
+                let unrepeatable = chunk.unrepeatable;
+                self.in_flight.push_back(InFlight { last: self.drained, unrepeatable });
                 slice.append(&chunk.records, self.clock.ticks());
             }
         }
+
         self.queue.publish_room(&state);
         !state.chunks.is_empty()
     }
@@ -372,11 +387,12 @@ impl RecordSource for QueueSource {
     fn release(&mut self, positions: &[SourcePosition], _next_record: u64) {
         self.queue.checkpoint.lock().commit(positions);
         for (_, committed) in SourcePosition::of_source(positions, SourceId::INBOX) {
-            while let Some((_, count)) =
-                backport::pop_front_if(&mut self.in_flight, |(last, _)| *last <= committed)
+            while let Some(chunk) =
+                backport::pop_front_if(&mut self.in_flight, |chunk| chunk.last <= committed)
             {
-                self.queue.state.lock().unrepeatable -= count;
+                self.queue.state.lock().unrepeatable -= chunk.unrepeatable;
             }
+
             if self.report.take_if(|report| *report <= committed).is_some() {
                 self.queue.drops.lock().commit();
             }

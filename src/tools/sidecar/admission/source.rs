@@ -61,8 +61,15 @@ pub(crate) struct Source {
     /// Syslog messages that got the time of arrival because their own was uncertain.
     pub unparsed_times: Counter,
     problem: Mutex<Option<String>>,
-    /// For each kind of warning, the earliest time of the next one and the number suppressed.
-    warnings: Mutex<BTreeMap<&'static str, (Moment, u64)>>,
+    /// By the kind of warning.
+    warnings: Mutex<BTreeMap<&'static str, RateLimit>>,
+}
+
+struct RateLimit {
+    /// The earliest time of the next warning.
+    next: Moment,
+    /// The number of warnings suppressed since the last one.
+    suppressed: u64,
 }
 
 impl Source {
@@ -94,6 +101,7 @@ impl Source {
         self.filtered.add(records.filtered);
         let cause = "the attributes exceed batch.bytes_max or number more than 1024";
         self.drop_records(DropReason::TooLarge, records.oversized, cause);
+
         let count = records.count();
         if matches!(kind, InputKind::Datagram(_)) && self.is_paused() {
             let cause = "their topic has filled its part of the spool";
@@ -128,13 +136,16 @@ impl Source {
 
     /// Logs a warning, rate-limited by `kind`.
     pub(crate) fn warn(&self, kind: &'static str, text: fmt::Arguments<'_>) {
-        let (now, name) = (self.clock.moment(), &self.name);
+        let now = self.clock.moment();
+        let name = &self.name;
         let mut warnings = self.warnings.lock();
-        let (next, suppressed) = warnings.entry(kind).or_insert((now, 0));
+        let RateLimit { next, suppressed } =
+            warnings.entry(kind).or_insert(RateLimit { next: now, suppressed: 0 });
         if now < *next {
             *suppressed += 1;
             return;
         }
+
         *next = now.after(WARNING_INTERVAL);
         service::warn(&match std::mem::take(suppressed) {
             0 => format!("{name}: {text}"),

@@ -12,6 +12,8 @@ const SKIP_BYTES_MAX: u64 = 1 << 20;
 /// Limits the memory of a zstd decoder to 32 MiB.
 const ZSTD_WINDOW_LOG_MAX: u32 = 25;
 const ZIP_HEADER_BYTES: usize = 30;
+const ZIP_STORED: u64 = 0;
+const ZIP_DEFLATED: u64 = 8;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Compression {
@@ -86,12 +88,14 @@ impl Archive {
     pub(crate) fn read(&mut self, offset: u64, length: usize) -> Option<&[u8]> {
         let reachable = offset.min(self.start + self.window.len() as u64 + SKIP_BYTES_MAX);
         self.fill(reachable);
+
         let passed = reachable.saturating_sub(self.start).min(self.window.len() as u64);
         self.window.drain(..passed as usize);
         self.start += passed;
         if reachable < offset && !self.is_ended {
             return None;
         }
+
         self.fill(offset + length as u64);
         Some(&self.window[..length.min(self.window.len())])
     }
@@ -111,13 +115,20 @@ impl Archive {
 fn first_zip_entry(mut input: Cursor) -> io::Result<Box<dyn Read + Send>> {
     let mut header = [0; ZIP_HEADER_BYTES];
     input.read_exact(&mut header)?;
+
     let field = |at: usize| u64::from(u16::from_le_bytes([header[at], header[at + 1]]));
-    let (flags, method, size) = (field(6), field(8), field(18) | field(20) << 16);
-    let (is_encrypted, has_size) = (flags & 1 != 0, flags & 8 == 0);
-    input.offset += field(26) + field(28);
+    let flags = field(6);
+    let method = field(8);
+    let size = field(18) | field(20) << 16;
+    let name_bytes = field(26);
+    let extra_bytes = field(28);
+    input.offset += name_bytes + extra_bytes;
+
+    let is_encrypted = flags & 1 != 0;
+    let has_size = flags & 8 == 0;
     match method {
-        8 if !is_encrypted => Ok(Box::new(DeflateDecoder::new(input))),
-        0 if !is_encrypted && has_size => Ok(Box::new(input.take(size))),
+        ZIP_DEFLATED if !is_encrypted => Ok(Box::new(DeflateDecoder::new(input))),
+        ZIP_STORED if !is_encrypted && has_size => Ok(Box::new(input.take(size))),
         _ => Err(unsupported("this kind of zip")),
     }
 }

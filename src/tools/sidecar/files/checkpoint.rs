@@ -168,16 +168,15 @@ pub(crate) struct Decoded {
 
 impl Checkpoint {
     pub(crate) fn new(state: State, path: Arc<Path>, since: u64) -> Self {
-        let (id, stamp, head, committed, end) = Default::default();
         Self {
             number: 0,
             state,
             path,
-            id,
-            stamp,
-            head,
-            committed,
-            end,
+            id: FileId::default(),
+            stamp: Stamp::default(),
+            head: Head::default(),
+            committed: Mark::default(),
+            end: Mark::default(),
             rank: 0,
             since,
             is_excluded: false,
@@ -197,7 +196,7 @@ impl Checkpoint {
         bytes.extend(self.head.checksum.to_le_bytes());
         bytes.extend(self.since.to_le_bytes());
         bytes.extend((path.len() as u16).to_le_bytes());
-        bytes.extend([self.state as u8, self.is_excluded.into()]);
+        bytes.extend([self.state as u8, u8::from(self.is_excluded)]);
         bytes.extend(self.rank.to_le_bytes());
         bytes.extend(self.stamp.size.to_le_bytes());
         bytes.extend(self.stamp.modified.to_le_bytes());
@@ -207,6 +206,7 @@ impl Checkpoint {
         bytes.extend(self.head.length.to_le_bytes());
         bytes.resize(UNIT_BYTES, 0);
         bytes.extend(path);
+
         let checksum = crc32c(&bytes[4..]);
         bytes[..4].copy_from_slice(&checksum.to_le_bytes());
         bytes.resize(bytes.len().next_multiple_of(UNIT_BYTES), 0);
@@ -231,11 +231,13 @@ pub(crate) fn decode(bytes: &[u8]) -> io::Result<Decoded> {
     if header.is_some() && !bytes.starts_with(MAGIC) && !bytes.starts_with(V1_MAGIC) {
         return Err(io::Error::other("a newer version of logdrive wrote them; upgrade logdrive"));
     }
+
     let is_damaged = header.is_none() && !bytes.is_empty();
     let read_time = ReadTime::decode(bytes);
-    let (mut decoded, mut at) =
-        (Decoded { header, read_time, checkpoints: Vec::new(), is_damaged }, HEADER_BYTES);
+    let mut decoded = Decoded { header, read_time, checkpoints: Vec::new(), is_damaged };
+
     // The checksum distinguishes the versions, so entries survive a damaged header.
+    let mut at = HEADER_BYTES;
     while let Some(rest @ [_, ..]) = bytes.get(at..) {
         if let Some((checkpoint, length)) = decode_v2(rest).or_else(|| decode_v1(rest)) {
             decoded.checkpoints.push(checkpoint);
@@ -275,10 +277,12 @@ fn decode_common(bytes: &[u8], path_start: usize) -> Option<Checkpoint> {
     let states =
         [State::Active, State::Glob, State::Drained, State::Complete, State::Lost, State::Ignored];
     let state = states.into_iter().find(|state| bytes.get(50) == Some(&(*state as u8)))?;
+
     let entry = bytes.get(..path_start + usize::from(u16::from_le_bytes(field(bytes, 48)?)))?;
     if u32_at(entry, 0)? != crc32c(&entry[4..]) {
         return None;
     }
+
     let path = Path::new(OsStr::from_bytes(&entry[path_start..]));
     Some(Checkpoint {
         number: u32_at(entry, 4)?,
@@ -299,6 +303,7 @@ fn decode_v2(bytes: &[u8]) -> Option<(Checkpoint, usize)> {
         *step = u32_at(bytes, 84 + 4 * index)?;
     }
     checkpoint.head.length = u16::from_le_bytes(field(bytes, 120)?);
+
     let length = UNIT_BYTES + checkpoint.path.as_os_str().len().next_multiple_of(UNIT_BYTES);
     Some((checkpoint, length))
 }

@@ -65,8 +65,12 @@ pub(crate) struct TailFlags {
 impl TailFlags {
     /// The equivalent section, if `--tail` was given.
     pub(crate) fn section(&self) -> Option<Tail> {
+        if self.tail.is_empty() {
+            return None;
+        }
+
         let flags = self.clone();
-        (!flags.tail.is_empty()).then(|| Tail {
+        Some(Tail {
             path: Globs::Many(flags.tail),
             exclude: Globs::Many(flags.exclude),
             archives: Globs::Many(flags.archives),
@@ -149,9 +153,8 @@ impl Globs {
                 .to_str()
                 .ok_or("the working directory is not UTF-8; use an absolute path")?;
             let glob = if is_path(glob) { absolute } else { glob };
-            patterns.extend(globs::compile(
-                glob.strip_suffix('/').filter(|rest| !rest.is_empty()).unwrap_or(glob),
-            )?);
+            let glob = glob.strip_suffix('/').filter(|rest| !rest.is_empty()).unwrap_or(glob);
+            patterns.extend(globs::compile(glob)?);
         }
         Ok(patterns)
     }
@@ -212,6 +215,7 @@ impl Tail {
             let paths = globs.texts().iter().filter(|glob| glob.contains('/'));
             warnings.extend(paths.filter_map(|path| unexpanded_path(key, path)));
         }
+
         if let Some(records) = &self.records
             && records.starts_with('/')
             && records.ends_with('/')
@@ -237,6 +241,7 @@ impl Tail {
             deleted_bytes_max: self.deleted_bytes_max.as_deref().map(size).transpose()?,
             format: self.format(client)?,
         };
+
         let with_pattern = |pattern| Rule {
             starts_at_end: rule.starts_at_end && !self.followed.contains(&pattern),
             pattern,
@@ -250,15 +255,22 @@ impl Tail {
         if !parses_json && (self.message_field.is_some() || self.level_field.is_some()) {
             return Err("message_field and level_field need `parse = \"json\"`".into());
         }
+
         let timeout = self.flush_timeout.as_deref().unwrap_or(FLUSH_TIMEOUT);
         let flush_timeout = parse_duration(timeout)
             .filter(|timeout| !timeout.is_zero() && *timeout <= FLUSH_TIMEOUT_MAX)
             .ok_or_else(|| {
                 format!("invalid flush timeout `{timeout}`: use a duration from `1ms` to `1h`")
             })?;
-        let [format, zone, field] =
-            [&self.timestamp, &self.timezone, &self.timestamp_field].map(Option::as_deref);
-        let has_times = format.map_or(parses_json || zone.or(field).is_some(), |it| it != "none");
+
+        let format = self.timestamp.as_deref();
+        let zone = self.timezone.as_deref();
+        let field = self.timestamp_field.as_deref();
+        let has_times = match format {
+            Some(format) => format != "none",
+            None => parses_json || zone.is_some() || field.is_some(),
+        };
+
         Ok(Format {
             stream: settings::stream(client, self.topic.as_deref())?,
             attributes: settings::attributes(&self.attributes)?,

@@ -62,15 +62,23 @@ pub(crate) fn data_length(file: &File, size: u64) -> io::Result<u64> {
     if last != [0; 4] {
         return Ok(size);
     }
-    let (mut low, mut high, mut length) = (0, size.div_ceil(PADDING_BLOCK_BYTES), 0);
+
+    // A binary search for the last block that is not all NULs.
+    let mut low = 0;
+    let mut high = size.div_ceil(PADDING_BLOCK_BYTES);
+    let mut length = 0;
     while low < high {
         let middle = low.midpoint(high);
         let block = before(file, (middle + 1) * PADDING_BLOCK_BYTES, PADDING_BLOCK_BYTES)?;
         match block.iter().rposition(|byte| *byte != 0) {
-            Some(at) => (low, length) = (middle + 1, middle * PADDING_BLOCK_BYTES + at as u64 + 1),
+            Some(at) => {
+                low = middle + 1;
+                length = middle * PADDING_BLOCK_BYTES + at as u64 + 1;
+            }
             None => high = middle,
         }
     }
+
     // In UTF-16LE, the last character may end with a NUL.
     let unit = Charset::detect(&before(file, 8, 8)?, &[], None).unit_bytes();
     Ok(length.next_multiple_of(unit as u64))
@@ -80,8 +88,8 @@ pub(crate) fn data_length(file: &File, size: u64) -> io::Result<u64> {
 #[derive(Default)]
 struct Inspection {
     stamp: Stamp,
-    /// The decompressed length, and the error if the archive is damaged. `None` until it is known.
-    end: Option<(u64, Option<String>)>,
+    /// `None` until the archive has been decompressed to its end.
+    end: Option<ContentEnd>,
     /// The last `Mark::BYTES` bytes before each offset in `wanted` and before the end of the
     /// content, by offset. Their checksums show whether the archive is a copy of a known log file.
     windows: BTreeMap<u64, Vec<u8>>,
@@ -89,6 +97,13 @@ struct Inspection {
     /// The archive's path, while the inspection is queued.
     path: Option<Arc<Path>>,
     is_used: bool,
+}
+
+struct ContentEnd {
+    /// The decompressed length.
+    length: u64,
+    /// The error, if the archive is damaged.
+    damage: Option<String>,
 }
 
 struct Job {
@@ -126,27 +141,29 @@ impl Inspector {
     /// the latter case, the next directory scan reports the error or queues the archive again.
     fn start(&mut self, handles: &Handles) -> Option<Job> {
         let id = self.queue.pop_front()?;
-        let file = handles.open(id, &self.inspections.get_mut(&id)?.path.take()?).ok()?;
-        Some(Job {
-            id,
-            archive: Archive::new(&file, Compression::of(&file).ok()??).ok()?,
-            offset: 0,
-        })
+        let path = self.inspections.get_mut(&id)?.path.take()?;
+        let file = handles.open(id, &path).ok()?;
+        let compression = Compression::of(&file).ok()??;
+        let archive = Archive::new(&file, compression).ok()?;
+        Some(Job { id, archive, offset: 0 })
     }
 
     fn advance(&mut self, mut job: Job) -> Option<Job> {
         let inspection = self.inspections.get_mut(&job.id)?;
-        let (start, goal) =
-            (job.offset.saturating_sub(Mark::BYTES as u64), job.offset + STEP_BYTES as u64);
+        let start = job.offset.saturating_sub(Mark::BYTES as u64);
+        let goal = job.offset + STEP_BYTES as u64;
         let bytes = job.archive.read(start, (goal - start) as usize)?;
         let end = start + bytes.len() as u64;
+
         let offsets = inspection.wanted.range(job.offset..=end).copied();
         for offset in offsets.chain((end < goal).then_some(end)) {
             let window = fingerprint::suffix(&bytes[..(offset - start) as usize], Mark::BYTES);
             inspection.windows.insert(offset, window.to_vec());
         }
+
         if end < goal {
-            inspection.end = Some((end, job.archive.damage.map(|error| error.to_string())));
+            let damage = job.archive.damage.map(|error| error.to_string());
+            inspection.end = Some(ContentEnd { length: end, damage });
             return None;
         }
         Some(Job { offset: end, ..job })
@@ -162,9 +179,10 @@ impl Inspector {
             self.job.take_if(|job| job.id == file.id);
         }
         inspection.is_used = true;
+
         let age = now.abs_diff(file.stamp.modified);
-        if let Some((end, damage)) = &inspection.end
-            && (offset > *end || inspection.windows.contains_key(&offset))
+        if let Some(ContentEnd { length, damage }) = &inspection.end
+            && (offset > *length || inspection.windows.contains_key(&offset))
         {
             return if damage.is_some() && age < ABANDON_TIME {
                 Err(Unavailable::Pending)
@@ -172,11 +190,14 @@ impl Inspector {
                 Ok(inspection)
             };
         }
+
         inspection.wanted.insert(offset);
         let is_running = self.job.as_ref().is_some_and(|job| job.id == file.id);
-        if age >= SETTLE_TIME && !is_running && inspection.path.replace(file.path.clone()).is_none()
-        {
-            self.queue.push_back(file.id);
+        if age >= SETTLE_TIME && !is_running {
+            let was_queued = inspection.path.replace(file.path.clone()).is_some();
+            if !was_queued {
+                self.queue.push_back(file.id);
+            }
         }
         Err(Unavailable::Pending)
     }
@@ -188,9 +209,15 @@ pub(crate) struct DiskContents<'a> {
     inspector: &'a mut Inspector,
     now: u64,
     /// The file opened last, since consecutive queries usually concern the same one.
-    last: Option<(FileId, Arc<File>, Option<Compression>)>,
+    last: Option<OpenFile>,
     /// The files that cannot be read, or not completely.
     pub(crate) failures: BTreeMap<FileId, String>,
+}
+
+struct OpenFile {
+    id: FileId,
+    file: Arc<File>,
+    compression: Option<Compression>,
 }
 
 impl<'a> DiskContents<'a> {
@@ -198,23 +225,25 @@ impl<'a> DiskContents<'a> {
         Self { handles, inspector, now, last: None, failures: BTreeMap::new() }
     }
 
+    /// Opens `found`, unless it is the file opened last.
+    fn open(&mut self, found: &ListedFile) -> io::Result<&OpenFile> {
+        let open = match self.last.take() {
+            Some(last) if last.id == found.id => last,
+            _ => {
+                let file = self.handles.open(found.id, &found.path)?;
+                let compression = Compression::of(&file)?;
+                OpenFile { id: found.id, file, compression }
+            }
+        };
+        Ok(self.last.insert(open))
+    }
+
     fn ask<T>(
         &mut self,
         found: &ListedFile,
         question: impl FnOnce(&File, Option<Compression>) -> io::Result<T>,
     ) -> QueryResult<T> {
-        let open = || -> io::Result<_> {
-            let file = self.handles.open(found.id, &found.path)?;
-            let compression = Compression::of(&file)?;
-            Ok((found.id, file, compression))
-        };
-        let answer =
-            self.last.take().filter(|(id, ..)| *id == found.id).map_or_else(open, Ok).and_then(
-                |opened| {
-                    let (_, file, compression) = self.last.insert(opened);
-                    question(file, *compression)
-                },
-            );
+        let answer = self.open(found).and_then(|open| question(&open.file, open.compression));
         answer.map_err(|error| match error.kind() {
             io::ErrorKind::NotFound => Unavailable::Pending,
             io::ErrorKind::UnexpectedEof if self.is_young(found) => Unavailable::Pending,
@@ -259,12 +288,13 @@ impl Contents for DiskContents<'_> {
             };
             let mut archive = Archive::new(file, compression)?;
             let prefix = archive.read(0, Head::BYTES).unwrap_or_default().to_vec();
-            archive.damage.filter(|_| is_young || prefix.is_empty()).map_or(Ok(prefix), |error| {
-                Err(io::Error::new(
+            match archive.damage {
+                Some(error) if is_young || prefix.is_empty() => Err(io::Error::new(
                     io::ErrorKind::UnexpectedEof,
                     format!("the archive is damaged: {error}"),
-                ))
-            })
+                )),
+                _ => Ok(prefix),
+            }
         })
     }
 
@@ -272,8 +302,9 @@ impl Contents for DiskContents<'_> {
         if !self.is_archive(found)? {
             return self.ask(found, |file, _| mark_at(file, length_of(file)?));
         }
+
         let inspection = self.inspector.result(found, u64::MAX, self.now)?;
-        if let Some((_, Some(damage))) = &inspection.end {
+        if let Some(ContentEnd { damage: Some(damage), .. }) = &inspection.end {
             self.failures.insert(found.id, format!("the archive is damaged: {damage}"));
         }
         let last = inspection.windows.last_key_value();
@@ -284,13 +315,14 @@ impl Contents for DiskContents<'_> {
         if mark.offset == 0 {
             return Ok(true);
         }
+
         if !self.is_archive(found)? {
             let window =
                 self.ask(found, |file, _| before(file, mark.offset, Mark::BYTES as u64))?;
-            return Ok(
-                window.len() as u64 == mark.offset.min(Mark::BYTES as u64) && mark.matches(&window)
-            );
+            let is_whole = window.len() as u64 == mark.offset.min(Mark::BYTES as u64);
+            return Ok(is_whole && mark.matches(&window));
         }
+
         let inspection = self.inspector.result(found, mark.offset, self.now)?;
         Ok(inspection.windows.get(&mark.offset).is_some_and(|window| mark.matches(window)))
     }
@@ -302,6 +334,7 @@ impl Contents for DiskContents<'_> {
             let start = length.saturating_sub(LOOK_BACK_BYTES) & !1;
             let bytes = before(file, length, length - start)?;
             let prefix = before(file, Mark::BYTES as u64, u64::MAX)?;
+
             let last =
                 Charset::detect(&prefix, &bytes, rule.format.encoding).line_ends(&bytes).last();
             let fallback = if start == 0 { 0 } else { length & !1 };

@@ -80,9 +80,10 @@ struct Warnings {
 
 impl Warnings {
     fn push(&mut self, path: &Path, text: &str) {
-        match self.pending.len() < PENDING_MAX {
-            true => self.pending.push(format!("{}: {text}", path.display())),
-            false => self.omitted += 1,
+        if self.pending.len() < PENDING_MAX {
+            self.pending.push(format!("{}: {text}", path.display()));
+        } else {
+            self.omitted += 1;
         }
     }
 }
@@ -91,7 +92,8 @@ impl Control {
     /// Replaces the rules. A file belongs to the first one that matches it.
     pub(crate) fn set_rules(&self, rules: Vec<Rule>) {
         let mut commands = self.commands.lock();
-        (commands.has_rules, commands.rules) = (!rules.is_empty(), Some(rules));
+        commands.has_rules = !rules.is_empty();
+        commands.rules = Some(rules);
     }
 
     /// Starts to read every file to its current end, flushing open multiline records. With
@@ -114,7 +116,10 @@ impl Control {
 
     /// Why some or all of the files are not being shipped.
     pub(crate) fn problem(&self) -> Option<String> {
-        self.has_rules().then(|| self.status.lock().problem.clone())?
+        if !self.has_rules() {
+            return None;
+        }
+        self.status.lock().problem.clone()
     }
 
     /// Returns the log lines that say where reading of each glob starts, once per change of the
@@ -127,9 +132,9 @@ impl Control {
     pub(crate) fn take_warnings(&self) -> Vec<String> {
         let mut warnings = self.warnings.lock();
         let omitted = mem::take(&mut warnings.omitted);
-        warnings
-            .pending
-            .extend((omitted > 0).then(|| format!("omitted {omitted} more warnings about files")));
+        if omitted > 0 {
+            warnings.pending.push(format!("omitted {omitted} more warnings about files"));
+        }
         mem::take(&mut warnings.pending)
     }
 
@@ -180,6 +185,7 @@ impl Control {
         if warnings.seen.len() >= REMEMBERED_MAX {
             warnings.seen.clear();
         }
+
         let hash = warnings.hasher.hash_one((path, text));
         if warnings.seen.insert(hash) {
             warnings.push(path, text);
@@ -200,6 +206,7 @@ impl Control {
             }
             (_, None) => return self.warn(path, &notice.to_string()),
         }
+
         self.update(|status| status.has_missed = true);
         self.warnings.lock().push(path, &notice.to_string());
     }

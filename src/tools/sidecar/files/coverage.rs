@@ -109,6 +109,7 @@ impl Coverage {
     /// States or withdraws the pause. With `has_problem`, some file cannot be read.
     pub(super) fn update(&mut self, table: &Table, has_problem: bool, now: Now) {
         let ended = self.advance(table, has_problem);
+
         let is_late = |scan: &Scan| now.moment.since(scan.at.moment) >= LAG_MAX;
         let is_due = match self.stated {
             Some(pause) => pause.is_outdated(self.now),
@@ -118,6 +119,7 @@ impl Coverage {
             let pause = self.extend();
             self.untold.extend(pause.map(Pause::ongoing));
         }
+
         // After its successor, so that no reader finds the rest of its time complete.
         self.untold.extend(ended);
     }
@@ -137,6 +139,7 @@ impl Coverage {
         if self.scanned_at == 0 {
             return;
         }
+
         let pause = Pause::new(self.read_until, UNTIL_NEXT_RUN);
         let replaced = self.stated.replace(pause);
         self.untold.push(pause);

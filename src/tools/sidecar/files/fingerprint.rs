@@ -40,7 +40,8 @@ impl Mark {
     /// offset. Each therefore has the offset (up to 256 TiB) in its high bits, and half of the
     /// checksum in its low 16 bits.
     pub(crate) fn to_positions(self, number: u32) -> [SourcePosition; 2] {
-        let (low, high) = (self.checksum & 0xffff, self.checksum >> HALF_BITS);
+        let low = self.checksum & 0xffff;
+        let high = self.checksum >> HALF_BITS;
         [(SourceId::FILES, low), (SourceId::FILE_MARKS, high)].map(|(source, half)| {
             SourcePosition {
                 part: PartId { source, index: number },

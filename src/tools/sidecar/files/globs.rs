@@ -20,7 +20,8 @@ const DIRECTORIES_MAX: usize = 100_000;
 
 /// Compiles a glob into one pattern for each alternative of its `{a,b}` groups.
 pub(crate) fn compile(glob: &str) -> Result<Vec<Pattern>, String> {
-    let (mut pending, mut patterns) = (vec![glob.to_owned()], Vec::new());
+    let mut pending = vec![glob.to_owned()];
+    let mut patterns = Vec::new();
     while let Some(mut text) = pending.pop() {
         if pending.len() + patterns.len() >= ALTERNATIVES_MAX {
             return Err(format!(
@@ -31,6 +32,7 @@ pub(crate) fn compile(glob: &str) -> Result<Vec<Pattern>, String> {
             pending.extend(choices.rsplit(',').map(|choice| format!("{before}{choice}{after}")));
             continue;
         }
+
         if text.ends_with("/**") {
             text.push_str("/*");
         }
@@ -51,6 +53,7 @@ pub(crate) fn likely_mistake(glob: &str) -> Option<&'static str> {
     if has_regex_syntax || is_unanchored_regex || glob.starts_with('^') || glob.ends_with('$') {
         return Some("looks like a regex, but is matched as a glob; use a glob such as 'gc*.log'");
     }
+
     let has_comma = compile(glob).ok()?.iter().any(|pattern| pattern.as_str().contains(','));
     has_comma
         .then_some("is one glob, as commas do not separate globs; repeat the flag or use {a,b}")
@@ -102,24 +105,33 @@ impl Walk {
 
     fn enter(&mut self, path: PathBuf, parent: PathBuf) {
         match fs::metadata(&path) {
-            Ok(metadata) if metadata.is_dir() => drop(self.matches.insert(path)),
+            Ok(metadata) if metadata.is_dir() => {
+                self.matches.insert(path);
+            }
             Err(error) if error.kind() != io::ErrorKind::NotFound => {
                 self.errors.push((parent, error))
             }
-            _ => drop(self.parents.insert(parent)),
+            _ => {
+                self.parents.insert(parent);
+            }
         }
     }
 
     fn descend(&mut self, root: PathBuf) {
-        let (mut pending, mut visited) = (vec![root], HashSet::new());
+        let mut pending = vec![root];
+        let mut visited = HashSet::new();
         while let Some(dir) = pending.pop() {
             if visited.len() >= DIRECTORIES_MAX {
                 let cause = format!("the glob reaches more than {DIRECTORIES_MAX} directories");
-                return self.errors.push((dir, io::Error::other(cause)));
+                self.errors.push((dir, io::Error::other(cause)));
+                return;
             }
-            if dir.canonicalize().is_ok_and(|real| visited.insert(real)) {
-                pending
-                    .extend(self.children(&dir, |name| !name.to_string_lossy().starts_with('.')));
+
+            // Symlinks may form a loop.
+            let Ok(real) = dir.canonicalize() else { continue };
+            if visited.insert(real) {
+                let is_visible = |name: &Path| !name.to_string_lossy().starts_with('.');
+                pending.extend(self.children(&dir, is_visible));
                 self.matches.insert(dir);
             }
         }
@@ -127,10 +139,17 @@ impl Walk {
 
     fn children(&mut self, dir: &Path, is_wanted: impl Fn(&Path) -> bool) -> Vec<PathBuf> {
         self.parents.insert(dir.to_owned());
-        let entries = fs::read_dir(dir).map_err(|error| self.errors.push((dir.to_owned(), error)));
-        let directories = entries.into_iter().flatten().flatten().filter(|entry| {
+        let entries = match fs::read_dir(dir) {
+            Ok(entries) => entries,
+            Err(error) => {
+                self.errors.push((dir.to_owned(), error));
+                return Vec::new();
+            }
+        };
+
+        let directories = entries.flatten().filter(|entry| {
             let is_dir =
-                |kind: fs::FileType| kind.is_dir() || kind.is_symlink() && entry.path().is_dir();
+                |kind: fs::FileType| kind.is_dir() || (kind.is_symlink() && entry.path().is_dir());
             entry.file_type().is_ok_and(is_dir) && is_wanted(Path::new(&entry.file_name()))
         });
         directories.map(|entry| entry.path()).collect()

@@ -58,10 +58,13 @@ impl Handles {
         if let Some((file, _)) = self.open.get(&id) {
             return Ok(file.clone());
         }
+
         // A FIFO may have taken the path, and opening it would block.
         let file = File::options().read(true).custom_flags(libc::O_NONBLOCK).open(path)?;
-        let is_same = FileId::of(&file.metadata()?) == id;
-        is_same.then(|| Arc::new(file)).ok_or(io::ErrorKind::NotFound.into())
+        if FileId::of(&file.metadata()?) != id {
+            return Err(io::ErrorKind::NotFound.into());
+        }
+        Ok(Arc::new(file))
     }
 
     /// Opens the file like [`Handles::open`], and caches the descriptor unless the limit on open

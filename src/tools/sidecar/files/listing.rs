@@ -74,20 +74,35 @@ impl Listing {
     /// files in `table`. With `is_first`, as in the first scan, subdirectories are searched even if
     /// no known file is missing.
     pub(crate) fn scan(rules: &[Arc<Rule>], table: &Table, is_first: bool) -> Self {
-        let (listing, entries, targets, link_dirs, archives, stamps) = Default::default();
-        let mut scan =
-            Scan { rules, table, listing, entries, targets, link_dirs, archives, stamps };
-        rules.iter().for_each(|rule| scan.add_matches(rule, is_first));
-        let mut homes: BTreeSet<PathBuf> = scan.entries.keys().cloned().collect();
-        homes.extend(scan.link_dirs.values().cloned());
+        let mut scan = Scan {
+            rules,
+            table,
+            listing: Listing::default(),
+            entries: BTreeMap::new(),
+            targets: HashMap::new(),
+            link_dirs: HashMap::new(),
+            archives: BTreeSet::new(),
+            stamps: Vec::new(),
+        };
+        for rule in rules {
+            scan.add_matches(rule, is_first);
+        }
         for index in 0..scan.listing.files.len() {
             scan.listing.files[index].origins = scan.origins(&scan.listing.files[index].path);
         }
+
+        // The directories in which to look for rotations.
+        let mut homes: BTreeSet<PathBuf> = scan.entries.keys().cloned().collect();
+        homes.extend(scan.link_dirs.values().cloned());
         let parents = if is_first { homes.clone() } else { scan.dirs_of_short_files() };
         homes.extend(parents.iter().flat_map(|dir| scan.subdirectories(dir)));
-        rules.iter().for_each(|rule| scan.add_archives(rule));
+
+        for rule in rules {
+            scan.add_archives(rule);
+        }
         scan.add_rotations(homes);
         scan.search_for_missing();
+
         let torn = scan.stamps.into_iter().filter(|(dir, stamp)| has_changed(dir, *stamp));
         scan.listing.torn = torn.map(|(dir, _)| dir).collect();
         scan.listing
@@ -101,7 +116,9 @@ impl Listing {
 
     /// Adds a file, unless it is listed under another path.
     pub(crate) fn add(&mut self, found: ListedFile) {
-        if *self.by_id.entry(found.id).or_insert(self.files.len()) == self.files.len() {
+        let next = self.files.len();
+        let index = *self.by_id.entry(found.id).or_insert(next);
+        if index == next {
             self.files.push(found);
         }
     }
@@ -109,7 +126,8 @@ impl Listing {
 
 impl ListedFile {
     pub(crate) fn new(path: Arc<Path>, metadata: &fs::Metadata) -> Self {
-        let (id, stamp) = (FileId::of(metadata), Stamp::of(metadata));
+        let id = FileId::of(metadata);
+        let stamp = Stamp::of(metadata);
         Self { path, id, stamp, target: None, origins: Vec::new(), is_deleted: false }
     }
 }
@@ -156,6 +174,7 @@ impl Scan<'_> {
         if let Some(entries) = self.entries.get(dir) {
             return Ok(entries.clone());
         }
+
         self.stamps.push((dir.to_owned(), Stamp::of(&fs::metadata(dir)?)));
         let entries = fs::read_dir(dir)?.take(entries_max).flatten().filter_map(|entry| {
             Some(Entry {
@@ -171,6 +190,7 @@ impl Scan<'_> {
                 format!("only its first {entries_max} entries are scanned; remove old files"),
             );
         }
+
         // A file's own name wins over a symlink to it.
         entries.sort_unstable_by(|a, b| {
             (a.kind.is_symlink(), &a.name).cmp(&(b.kind.is_symlink(), &b.name))
@@ -187,6 +207,7 @@ impl Scan<'_> {
         let mut walk = Walk::new(glob.parent().unwrap_or(glob));
         let name = names::of(glob);
         let pattern = Pattern::new(&name).ok().filter(|_| globs::has_wildcard(&name));
+
         let mut found = Match::Nothing;
         for dir in walk.matches.iter().filter(|dir| !rule.excludes_directory(dir)) {
             match (self.read(dir, DIRECTORY_ENTRIES_MAX), &pattern) {
@@ -205,6 +226,7 @@ impl Scan<'_> {
                 }
             }
         }
+
         walk.errors.retain(|(path, error)| {
             error.kind() != io::ErrorKind::NotFound && !rule.excludes(path)
         });
@@ -216,6 +238,7 @@ impl Scan<'_> {
                 self.listing.unreadable.insert(path.clone(), unreadable(error));
             }
         }
+
         if glob.is_dir() {
             self.warn(
                 glob,
@@ -244,6 +267,7 @@ impl Scan<'_> {
             None if is_first => self.warn(glob, "no file matches yet"),
             None => {}
         }
+
         self.listing.directories.extend(walk.parents.into_iter().chain(walk.matches));
     }
 
@@ -273,7 +297,8 @@ impl Scan<'_> {
 
         let path = self.table.known_path(&path).unwrap_or_else(|| path.into());
         let target = Target { path: path.clone(), rule: rule.clone() };
-        let (mut real, mut metadata) = (path.clone(), fs::symlink_metadata(&path));
+        let mut real = path.clone();
+        let mut metadata = fs::symlink_metadata(&path);
         if metadata.as_ref().is_ok_and(fs::Metadata::is_symlink) {
             // A link dangles in the middle of a rotation.
             let dangling = |_| fs::read_link(&path).map(|to| names::directory(&path).join(to));
@@ -283,6 +308,7 @@ impl Scan<'_> {
             self.listing.directories.insert(names::directory(&real).to_owned());
             self.targets.entry(real.clone()).or_insert_with(|| target.clone());
         }
+
         match metadata {
             Ok(metadata) if metadata.is_file() => {
                 self.targets.entry(path).or_insert_with(|| target.clone());
@@ -307,13 +333,15 @@ impl Scan<'_> {
     }
 
     fn origins(&self, path: &Path) -> Vec<(Target, Style)> {
-        let (dir, originals) = (names::directory(path), names::originals(&names::of(path)));
+        let dir = names::directory(path);
+        let originals = names::originals(&names::of(path));
         let followed = originals.iter().filter_map(|(name, style)| {
             let beside = dir.join(name);
             let above = || self.target(&dir.parent()?.join(name)).filter(|_| !beside.exists());
             Some((self.target(&beside).or_else(above)?, *style))
         });
         let mut origins: Vec<_> = followed.collect();
+
         if origins.is_empty() {
             // The file may have been created and rotated between two scans.
             let mut suffixed = originals.iter().rev().filter(|(_, style)| *style == Style::Suffix);
@@ -323,8 +351,12 @@ impl Scan<'_> {
                 Some((Target { path: path.into(), rule }, *style))
             }));
         }
+
         origins.retain(|(origin, style)| {
-            !(origin.rule.excludes(path) || *style == Style::Ambiguous && self.has_rotations(path))
+            if origin.rule.excludes(path) {
+                return false;
+            }
+            *style != Style::Ambiguous || !self.has_rotations(path)
         });
         origins
     }
@@ -333,10 +365,10 @@ impl Scan<'_> {
     /// `app-2.log.1` for `app-2.log`. If so, `path` is a log of its own and not a rotation of
     /// `app.log`.
     fn has_rotations(&self, path: &Path) -> bool {
-        let (name, Some(entries)) = (names::of(path), self.entries.get(names::directory(path)))
-        else {
-            return false;
-        };
+        let Some(entries) = self.entries.get(names::directory(path)) else { return false };
+
+        // The entries are sorted, so a rotation directly follows the name.
+        let name = names::of(path);
         let next =
             entries.partition_point(|entry| !entry.kind.is_symlink() && *entry.name <= *name);
         let suffix = entries.get(next).and_then(|entry| entry.name.to_str()?.strip_prefix(&*name));
@@ -361,21 +393,28 @@ impl Scan<'_> {
                 by_name.entry(names::of(path).into_owned()).or_default().insert(path.clone());
             }
         }
+
         for pattern in &rule.archives {
             let glob = Path::new(pattern.as_str());
-            let (whole, parents) =
-                (Walk::new(glob).matches, Walk::new(names::directory(glob)).matches);
+            // A pattern names either directories, all of whose files count, or files.
+            let whole = Walk::new(glob).matches;
+            let parents = Walk::new(names::directory(glob)).matches;
             for dir in whole.union(&parents) {
-                let read = self.read(dir, DIRECTORY_ENTRIES_MAX);
-                let entries = read.map_err(|error| self.warn(dir, unreadable(&error)));
-                for entry in entries.unwrap_or_default().iter().filter(|entry| entry.kind.is_file())
-                {
-                    let path = dir.join(&entry.name);
-                    if rule.excludes(&path)
-                        || !whole.contains(dir) && !globs::matches(pattern, &path)
-                    {
+                let entries = match self.read(dir, DIRECTORY_ENTRIES_MAX) {
+                    Ok(entries) => entries,
+                    Err(error) => {
+                        self.warn(dir, unreadable(&error));
                         continue;
                     }
+                };
+
+                for entry in entries.iter().filter(|entry| entry.kind.is_file()) {
+                    let path = dir.join(&entry.name);
+                    let is_named = whole.contains(dir) || globs::matches(pattern, &path);
+                    if !is_named || rule.excludes(&path) {
+                        continue;
+                    }
+
                     let originals = names::originals(&names::of(&path));
                     let named =
                         originals.iter().filter_map(|(name, _)| by_name.get(name)).flatten();
@@ -405,6 +444,7 @@ impl Scan<'_> {
             inodes.insert(known.saved.id.inode());
             dirs.extend(known.location.as_deref().map(|path| names::directory(path).to_owned()));
         }
+
         for dir in dirs {
             self.add_directory(&dir, |entry| inodes.contains(&entry.inode));
         }
@@ -455,6 +495,7 @@ impl Scan<'_> {
             if is_drained || self.listing.by_id.contains_key(&known.saved.id) {
                 continue;
             }
+
             let path = &known.saved.path;
             let home = self
                 .link_dirs
@@ -464,7 +505,9 @@ impl Scan<'_> {
             let dirs = searched.entry(home).or_insert_with_key(|home| {
                 let mut dirs = self.subdirectories(home);
                 dirs.push(home.clone());
-                dirs.iter().for_each(|dir| self.add_directory(dir, |_| true));
+                for dir in &dirs {
+                    self.add_directory(dir, |_| true);
+                }
                 dirs.into_iter().chain(self.archives.iter().cloned()).collect()
             });
             self.listing.searched.insert(known.saved.number, dirs.clone());

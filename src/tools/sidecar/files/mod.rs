@@ -18,61 +18,7 @@
 //! | remember them | `table`, `checkpoint`, `store`, `retire` |
 //! | vouch for them | `coverage`, `goals`, `unseen` |
 //!
-//! # Rotation
-//!
-//! Each destination follows a file once, however many globs or links reach it. The first matching
-//! section wins. The `file` attribute holds the matched path.
-//!
-//! A file that is also the destination of its records is never followed.
-//!
-//! A file is identified by a fingerprint of its content: checksums of its first 16 KiB and of the
-//! 1 KiB before the read position. This also works for rotations while the sidecar is stopped, and
-//! is tested with logrotate, Log4j, Logback and lumberjack.
-//!
-//! * If the file is renamed, the sidecar finishes it, starts the new file, and watches for late
-//!   lines.
-//! * If the file is copied and truncated, the sidecar reads the rest from the copy.
-//! * If the file is compressed with gzip, zstd or zip, the sidecar reads the rest from the archive.
-//!   Other formats get a warning.
-//! * If the file is rotated several times, the sidecar reads the missed files, oldest first.
-//! * If the file is replaced by a longer copy (rsync), the sidecar resumes, if at least 256 bytes
-//!   match.
-//! * If the file is overwritten or shortened, the sidecar starts again.
-//! * If the file is deleted, the sidecar reads it until it has been quiet for 30 s. Once it is
-//!   read to its end, a restart reports no loss.
-//!
-//! A file outside the globs is read only if it has a followed file's fingerprint, or is a missed
-//! rotation: newly written, with that file's name plus a number or date (`app.log.2.gz`,
-//! `app-2026-01-01.log`). Rotations from before the first start are skipped. The sidecar looks for
-//! rotations beside the file or its symlink's target, one directory below, and in `archives`.
-//!
-//! A missed rotation that matches the glob is read in parallel, under its own name. `exclude` also
-//! applies to archives.
-//!
-//! A full spool pauses reading. Deleted files then stay open and occupy disk space. Their unread
-//! lines are lost if the sidecar restarts or they exceed `deleted_bytes_max`.
-//!
-//! If a checkpoint's file cannot be found, the sidecar logs the path, offset and known unread
-//! bytes, and counts a loss. A container's log without such bytes causes only a pause. Reading
-//! resumes if the file turns up. Three losses cannot be counted:
-//!
-//! * files that are created and deleted while the sidecar is stopped;
-//! * an overwrite or a missed rotation that repeats the previous content byte for byte;
-//! * lines written just before a truncation, as between the two steps of `copytruncate`.
-//!
-//! # Limits
-//!
-//! * Files, including rotated ones: 100,000 per destination.
-//! * Open files: Half of the descriptor limit. Others are opened on demand, and cannot be read once
-//!   deleted.
-//! * Fingerprints of files that are gone: 16 per path and 10,000 in all, for 30 days.
-//! * Record size: Above `record.bytes_max`, split into records with a `part` attribute. Split JSON
-//!   stays text; its level and time are found in the first 1 MiB.
-//! * JSON fields: 256 per line.
-//! * Archives: The first entry of a zip; a zstd window of 32 MiB.
-//! * Without inotify, as on NFS: Files are polled every second, directories every 10 s (30 s with
-//!   10,000 files).
-//! * Sidecars per `name` and spool: One; a second waits.
+//! How users see rotations, losses and limits is in `docs/sidecar-reference.md`.
 
 use std::io;
 use std::sync::Arc;
@@ -197,21 +143,19 @@ impl Files {
         control.update(|status| {
             status.problem = Some("the first scan of the files has not finished".to_owned())
         });
-        let (clock, retry_at) = (Clock::start(), Moment(0));
-        (
-            Self {
-                control: control.clone(),
-                record_bytes_max,
-                is_durable,
-                slot: None,
-                clock,
-                tailer: None,
-                retry_at,
-                read_times: ReadTimes::default(),
-                reporter: None,
-            },
-            control,
-        )
+
+        let files = Self {
+            control: control.clone(),
+            record_bytes_max,
+            is_durable,
+            slot: None,
+            clock: Clock::start(),
+            tailer: None,
+            retry_at: Moment(0),
+            read_times: ReadTimes::default(),
+            reporter: None,
+        };
+        (files, control)
     }
 
     /// Locks and loads the checkpoints, applies the read positions recovered from the previous
@@ -227,6 +171,7 @@ impl Files {
             self.control
                 .warn(&dir.path(), "some file checkpoints are damaged; their files are read again");
         }
+
         let previous =
             decoded.header.map(|(previous, _)| previous).filter(|previous| *previous != instance);
         let mut table = Table::new(decoded);
@@ -235,14 +180,19 @@ impl Files {
             // slot.
             let has_slot = dir.has_slot(previous);
             match dir.saved_positions(previous)? {
-                Some(kept) => Mark::from_positions(&kept)
-                    .for_each(|(number, mark)| table.commit(number, mark)),
+                Some(kept) => {
+                    for (number, mark) in Mark::from_positions(&kept) {
+                        table.commit(number, mark);
+                    }
+                }
                 None if has_slot => return Ok(None),
                 None => {}
             }
         }
+
         store.save(&mut table, true)?;
         dir.forget_kept();
+
         let reader =
             Reader::new(Parser::new(self.record_bytes_max), Handles::new(Budget::of_process()));
         Ok(Some(Tailer::new(self.control.clone(), table, store, reader, uptime::boot_time())))
@@ -279,19 +229,28 @@ impl RecordSource for Files {
     }
 
     fn begin(&mut self, slot: &Slot, clock: Clock) {
-        (self.slot, self.clock) = (Some((SourcesDir::of(slot), slot.instance())), clock);
+        self.slot = Some((SourcesDir::of(slot), slot.instance()));
+        self.clock = clock;
     }
 
     fn drain(&mut self, slice: &mut Slice, limits: Limits) -> bool {
-        let (now, ticks) = (Now::of(self.clock), self.clock.ticks());
+        let now = Now::of(self.clock);
+        let ticks = self.clock.ticks();
         self.read_times.advance(now.wall);
+
+        let Some(tailer) = &mut self.tailer else { return false };
+        if self.control.is_stopped() {
+            return false;
+        }
         let mut sink = SliceSink { slice, limits, ticks, read_times: &mut self.read_times };
-        let tailer = self.tailer.as_mut().filter(|_| !self.control.is_stopped());
-        tailer.is_some_and(|tailer| tailer.drain(&mut sink, now))
+        tailer.drain(&mut sink, now)
     }
 
     fn seal(&mut self, slice: &mut Slice) {
-        self.tailer.iter_mut().flat_map(Tailer::seal).for_each(|position| slice.note(position));
+        let Some(tailer) = &mut self.tailer else { return };
+        for position in tailer.seal() {
+            slice.note(position);
+        }
     }
 
     fn release(&mut self, positions: &[SourcePosition], _next_record: u64) {
@@ -313,6 +272,7 @@ impl RecordSource for Files {
                 None
             });
         }
+
         let now = Now::of(self.clock);
         if let Some(tailer) = self.running() {
             tailer.maintain(now);

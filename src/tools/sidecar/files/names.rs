@@ -50,20 +50,20 @@ pub(crate) fn is_temporary(name: &str) -> bool {
 pub(crate) fn originals(name: &str) -> Vec<(String, Style)> {
     let bare = name.strip_suffix(TEMPORARY).unwrap_or(name);
     let bare = COMPRESSED.iter().find_map(|extension| bare.strip_suffix(extension)).unwrap_or(bare);
+
     let mut found: Vec<(String, Style)> = Vec::new();
     if bare != name {
         found.push((bare.to_owned(), Style::Suffix));
     }
     found.extend(without_counter(bare).map(|stem| (stem.to_owned(), Style::Suffix)));
+
     if let Some((base, extension)) = bare.rsplit_once('.')
         && extension.starts_with(char::is_alphabetic)
     {
         for stem in without_counter(base) {
             let is_clear = bare != name || digits(&base[stem.len()..]) >= DATE_DIGITS;
-            found.push((
-                format!("{stem}.{extension}"),
-                if is_clear { Style::Infix } else { Style::Ambiguous },
-            ));
+            let style = if is_clear { Style::Infix } else { Style::Ambiguous };
+            found.push((format!("{stem}.{extension}"), style));
         }
     }
     found

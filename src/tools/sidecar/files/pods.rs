@@ -48,6 +48,7 @@ impl FilePods {
             *self = Self::default();
             return;
         }
+
         self.keys.retain(|number, _| table.get(*number).is_some_and(Generation::is_followed));
         for known in table.iter().filter(|known| known.is_followed()) {
             let Some(location) = &known.location else { continue };
@@ -55,6 +56,7 @@ impl FilePods {
             let find = || pod::key(path, &symlinks::follow(path, location));
             self.keys.entry(known.saved.number).or_insert_with(find);
         }
+
         let used: HashSet<&PodKey> = self.keys.values().flatten().collect();
         self.waits.retain(|key, _| used.contains(key));
         cache.evict(|key| used.contains(key), now);
@@ -84,6 +86,7 @@ impl FilePods {
         if let Some(metadata) = cache.get(key) {
             return Lookup::Found(metadata);
         }
+
         let wait =
             self.waits.entry(key.clone()).or_insert(Wait { since: now, has_refreshed: false });
         let waited = now.since(wait.since);

@@ -38,7 +38,9 @@ pub(crate) fn describe(
         rules.extend(section.rules(None)?.into_iter().map(Arc::new));
     }
     let listing = Listing::scan(&rules, &Table::default(), true);
-    let (mut parser, now) = (Parser::new(record_bytes_max), Now::of(Clock::start()));
+
+    let mut parser = Parser::new(record_bytes_max);
+    let now = Now::of(Clock::start());
     let mut lines = Vec::new();
     for rule in &rules {
         let files = listing.files.iter().filter_map(|file| Some((file, file.target.as_ref()?)));
@@ -51,14 +53,14 @@ pub(crate) fn describe(
             lines.extend(preview.iter().map(|line| format!("      {line}")));
         }
     }
-    lines.extend(
-        BTreeSet::from_iter(&listing.warnings)
-            .iter()
-            .map(|(path, text)| format!("  warning: {}: {text}", path.display())),
-    );
+
+    for (path, text) in BTreeSet::from_iter(&listing.warnings) {
+        lines.push(format!("  warning: {}: {text}", path.display()));
+    }
     if !listing.files.is_empty() {
         lines.push(START_NOTE.to_owned());
     }
+
     // File names and content must not control the terminal.
     Ok(lines.iter().map(|text| line::plain(text.as_bytes()) + "\n").collect())
 }
@@ -69,12 +71,16 @@ fn preview(
     parser: &mut Parser,
     now: Now,
 ) -> io::Result<Vec<String>> {
-    let (file, format) = (std::fs::File::open(&found.path)?, &target.rule.format);
+    let file = std::fs::File::open(&found.path)?;
     if Compression::of(&file)?.is_some() {
         return Ok(vec![Notice::Compressed.to_string()]);
     }
-    let (length, mut bytes) = (data_length(&file, found.stamp.size)?, Vec::new());
+
+    let format = &target.rule.format;
+    let length = data_length(&file, found.stamp.size)?;
+    let mut bytes = Vec::new();
     read_range(&file, 0..length.min(parser.input_bytes_max() as u64), &mut bytes)?;
+
     let input = Input {
         path: &target.path,
         links: &|| symlinks::follow(&target.path, &found.path),
@@ -87,23 +93,32 @@ fn preview(
     let mut sample = Sample::default();
     parser.parse(input, format, &mut Progress::default(), &mut sample, now);
     let Counts { filtered, unparsed, .. } = std::mem::take(&mut parser.counts);
-    let lack = match format.parses_json {
-        true => "no JSON object or no usable timestamp",
-        false => "no matching timestamp",
-    };
+
+    let mut lines = sample.lines;
+    lines.truncate(RECORDS_MAX);
     let has_pattern = matches!(format.records, Multiline::Glob(_) | Multiline::Regex(_));
-    let is_unmatched = has_pattern && !bytes.is_empty() && !has_start(input, format);
-    let remarks = [
-        is_unmatched.then(|| "warning: no line matches the --records pattern".to_owned()),
-        (filtered > 0).then(|| format!("{} filtered out", counted(filtered, "record"))),
-        (unparsed > 0).then(|| format!("warning: {lack} in {unparsed} of these records")),
-        sample
-            .has_invalid_text
-            .then(|| "warning: the text is not UTF-8; set --encoding".to_owned()),
-        (has_pattern && sample.starts == 1 && sample.has_multiline && filtered == 0)
-            .then(|| "warning: all lines form one record; check the --records pattern".to_owned()),
-    ];
-    Ok(sample.lines.into_iter().take(RECORDS_MAX).chain(remarks.into_iter().flatten()).collect())
+    if has_pattern && !bytes.is_empty() && !has_start(input, format) {
+        lines.push("warning: no line matches the --records pattern".to_owned());
+    }
+    if filtered > 0 {
+        lines.push(format!("{} filtered out", counted(filtered, "record")));
+    }
+    if unparsed > 0 {
+        let lack = if format.parses_json {
+            "no JSON object or no usable timestamp"
+        } else {
+            "no matching timestamp"
+        };
+        lines.push(format!("warning: {lack} in {unparsed} of these records"));
+    }
+    if sample.has_invalid_text {
+        lines.push("warning: the text is not UTF-8; set --encoding".to_owned());
+    }
+    let is_one_record = sample.starts == 1 && sample.has_multiline && filtered == 0;
+    if has_pattern && is_one_record {
+        lines.push("warning: all lines form one record; check the --records pattern".to_owned());
+    }
+    Ok(lines)
 }
 
 /// Returns whether any line of `input` matches the start pattern.
@@ -136,12 +151,16 @@ impl Sink for Sample {
         if line_count > 1 {
             line += &format!(" ({line_count} lines)");
         }
+
         let fixed = record.attributes.iter().filter(|(name, _)| *name != "file");
         let fixed = fixed.map(|(name, text)| (name.as_bytes(), Value::String(text)));
         line.extend(fixed.chain(record.body.fields).map(describe_attribute));
         self.lines.push(line);
+
         let part = record.body.fields.get("part");
-        self.starts += usize::from(part.is_none_or(|part| part == Value::String(b"1")));
+        if part.is_none_or(|part| part == Value::String(b"1")) {
+            self.starts += 1;
+        }
         self.has_multiline |= line_count > 1;
         self.has_invalid_text |= str::from_utf8(record.body.text).is_err();
     }

@@ -43,7 +43,11 @@ impl ReadQueue {
     }
 
     pub(crate) fn retry(&mut self) {
-        self.order.extend(self.waiting.keys().filter(|number| self.queued.insert(**number)));
+        for number in self.waiting.keys() {
+            if self.queued.insert(*number) {
+                self.order.push_back(*number);
+            }
+        }
     }
 
     /// Returns the next generation to read, or `None` if none is ready.
@@ -60,6 +64,7 @@ impl ReadQueue {
             let number = self.order.pop_front()?;
             self.queued.remove(&number);
             let since = self.waiting.remove(&number).unwrap_or(now);
+
             let readable = |known: &&Generation| known.is_followed() && known.location.is_some();
             let Some(known) = table.get(number).filter(readable) else { continue };
             if known.rule.as_ref().is_some_and(|rule| self.paused.contains(rule.format.stream)) {
@@ -69,6 +74,8 @@ impl ReadQueue {
             if known.cursor.offset > 0 {
                 return Some((known.clone(), None));
             }
+
+            // A generation that has not been started waits for the older ones of its log.
             let is_ahead = |other: &&Generation| {
                 other.saved.rank < known.saved.rank && other.unread_bytes() > 0
             };

@@ -110,17 +110,27 @@ pub(crate) struct Reader {
 
 impl Reader {
     pub(crate) fn new(parser: Parser, handles: Handles) -> Self {
-        let (sessions, archives, windows) = Default::default();
-        Self { parser, handles, finish: None, sessions, archives, windows }
+        Self {
+            parser,
+            handles,
+            finish: None,
+            sessions: BTreeMap::new(),
+            archives: BTreeMap::new(),
+            windows: Default::default(),
+        }
     }
 
     /// Returns the checkpoint numbers of the files with an unfinished record whose flush timeout
     /// has passed. Each timeout is reported once.
     pub(crate) fn take_due(&mut self, now: Moment) -> Vec<u32> {
-        let due = self.sessions.iter_mut().filter_map(|(number, session)| {
-            session.progress.deadline.take_if(|deadline| *deadline <= now).map(|_| *number)
-        });
-        due.collect()
+        let mut due = Vec::new();
+        for (number, session) in &mut self.sessions {
+            if session.progress.deadline.is_some_and(|deadline| deadline <= now) {
+                session.progress.deadline = None;
+                due.push(*number);
+            }
+        }
+        due
     }
 
     /// Returns whether generation `number` is a container log that ends in the middle of a record,
@@ -150,7 +160,7 @@ impl Reader {
         sink: &mut dyn Sink,
         now: Now,
     ) -> ReadResult {
-        let (number, first) = (known.saved.number, previous.unwrap_or(known));
+        let first = previous.unwrap_or(known);
         let mut session = self.sessions.remove(&first.saved.number).unwrap_or_else(|| {
             let rotated = || table.at(&first.saved.path).filter_map(|other| other.previous).max();
             let mut progress = Progress::default();
@@ -163,34 +173,48 @@ impl Reader {
             })
         });
         session.pod = pod;
-        let turn = self
-            .consume(table, known, previous, &mut session, sink, now)
-            .unwrap_or_else(|turn| turn);
-        let has_rest =
-            |number: &u32| table.get(*number).is_some_and(|known| known.unread_bytes() > 0);
-        let owner = Some(first.saved.number).filter(has_rest).unwrap_or(number);
-        if has_rest(&owner) || !session.progress.is_idle() {
+        let (Ok(turn) | Err(turn)) = self.consume(table, known, previous, &mut session, sink, now);
+
+        // The parser's state stays with the generation in which the next read starts.
+        let has_rest = |number: u32| table.get(number).is_some_and(|it| it.unread_bytes() > 0);
+        let owner =
+            if has_rest(first.saved.number) { first.saved.number } else { known.saved.number };
+        if has_rest(owner) || !session.progress.is_idle() {
             self.sessions.insert(owner, session);
         }
+        if !matches!(turn, ReadResult::End | ReadResult::More) {
+            return turn;
+        }
+
         let mut damage = None;
-        for read in previous.into_iter().chain([known]).map(|read| read.saved.number) {
-            if matches!(turn, ReadResult::End | ReadResult::More)
-                && let Some(offset) = table
-                    .get(read)
-                    .filter(|read| read.unread_bytes() == 0)
-                    .map(|read| read.cursor.offset)
-                && let Some(mut open) = self.archives.remove(&read)
-            {
-                table.update(read, |read| read.complete(now.wall));
-                self.handles.close(open.file.0);
-                open.archive.read(offset, 1);
-                damage = damage.or(open
-                    .archive
-                    .damage
-                    .map(|error| Notice::Damaged { offset, cause: error.to_string() }));
-            }
+        for read in previous.into_iter().chain([known]) {
+            let found = self.close_archive_if_read(table, read.saved.number, now);
+            damage = damage.or(found);
         }
         damage.map_or(turn, ReadResult::Damaged)
+    }
+
+    /// Completes generation `number` if it is in an archive and has no unread bytes. Returns a
+    /// notice if that archive is damaged.
+    fn close_archive_if_read(
+        &mut self,
+        table: &mut Table,
+        number: u32,
+        now: Now,
+    ) -> Option<Notice> {
+        let known = table.get(number)?;
+        if known.unread_bytes() > 0 {
+            return None;
+        }
+        let offset = known.cursor.offset;
+        let mut open = self.archives.remove(&number)?;
+        table.update(number, |known| known.complete(now.wall));
+        self.handles.close(open.file.0);
+
+        // Only a read past the content shows whether the archive ends properly.
+        open.archive.read(offset, 1);
+        let error = open.archive.damage?;
+        Some(Notice::Damaged { offset, cause: error.to_string() })
     }
 
     fn consume(
@@ -203,43 +227,48 @@ impl Reader {
         now: Now,
     ) -> Result<ReadResult, ReadResult> {
         let bytes_max = self.parser.input_bytes_max();
-        if previous.is_some_and(|previous| {
-            self.load(previous, 1, bytes_max).is_err() || !self.windows[1].is_end
-        }) {
+        if let Some(previous) = previous
+            && (self.load(previous, 1, bytes_max).is_err() || !self.windows[1].is_end)
+        {
             session.progress.may_continue = false;
             return Err(ReadResult::Deferred);
         }
         self.load(known, 0, session.turn_bytes)?;
-        let ([window, earlier], rule) =
-            (&self.windows, known.rule.as_ref().ok_or(ReadResult::End)?);
+        let rule = known.rule.as_ref().ok_or(ReadResult::End)?;
+        let [window, earlier] = &self.windows;
         let joined = previous.map(|_| [earlier.unread(), window.unread()].concat());
         let bytes = joined.as_deref().unwrap_or(window.unread());
-        let changed_at =
-            if window.stamp == known.saved.stamp { known.changed_at } else { now.moment };
-        let quiet = (self.finish == Some(Finish::Everything))
-            .then_some(FINISHING_QUIET)
-            .or(known.is_rotated.then_some(ROTATED_QUIET));
-        let final_at = quiet.map(|quiet| changed_at.after(quiet));
-        let flush = self.finish == Some(Finish::CompleteLines) || is_of_removed_container(known);
-        let boundary = match window.is_end {
-            true if final_at.is_some_and(|at| at <= now.moment) => Boundary::Final,
-            true => Boundary::EndOfFile { flush },
-            false if session.turn_bytes >= bytes_max => Boundary::BufferFull,
-            false => Boundary::More,
+
+        let final_at = self.final_at(known, window.stamp, now.moment);
+        let boundary = if !window.is_end {
+            if session.turn_bytes >= bytes_max { Boundary::BufferFull } else { Boundary::More }
+        } else if final_at.is_some_and(|at| at <= now.moment) {
+            Boundary::Final
+        } else {
+            let is_finishing = self.finish == Some(Finish::CompleteLines);
+            Boundary::EndOfFile { flush: is_finishing || is_of_removed_container(known) }
         };
-        let (path, offset) = (&*known.saved.path, previous.unwrap_or(known).cursor.offset);
+
+        let first = previous.unwrap_or(known);
+        let path = &*known.saved.path;
+        let offset = first.cursor.offset;
         let prefix = &window.prefix[..window.prefix.len().min(Mark::BYTES)];
-        let location = previous.unwrap_or(known).location.as_deref().unwrap_or(path);
+        let location = first.location.as_deref().unwrap_or(path);
         let links = &|| session.links.get_or_init(|| symlinks::follow(path, location)).clone();
         let pod = session.pod.as_deref();
         let input = Input { path, links, pod, prefix, offset, bytes, boundary };
-        let (emitted, progress) = (self.parser.counts.emitted, &mut session.progress);
+
+        let emitted = self.parser.counts.emitted;
+        let progress = &mut session.progress;
         let mut consumed = self.parser.parse(input, &rule.format, progress, sink, now);
+        // An archive cannot grow, so its unfinished last record need not wait.
         if window.is_archive && window.is_end && !progress.may_continue && !sink.is_full() {
-            let (offset, bytes) = (offset + consumed as u64, &bytes[consumed..]);
+            let offset = offset + consumed as u64;
+            let bytes = &bytes[consumed..];
             let rest = Input { offset, bytes, boundary: Boundary::Final, ..input };
             consumed += self.parser.parse(rest, &rule.format, progress, sink, now);
         }
+
         let has_records = self.parser.counts.emitted > emitted;
         let carried = consumed.min(bytes.len() - window.unread().len());
         if let Some(previous) = previous {
@@ -251,46 +280,58 @@ impl Reader {
             advance(known, window, consumed - carried, has_records, now);
             known.previous = progress.previous;
         });
+
         if window.is_end && consumed < bytes.len() {
             progress.deadline = progress.deadline.into_iter().chain(final_at).min();
         }
         let is_stuck = consumed == 0 && boundary == Boundary::BufferFull;
         session.turn_bytes = if consumed == 0 { bytes_max } else { TURN_BYTES };
-        Ok(if (window.is_end || is_stuck) && !sink.is_full() {
-            ReadResult::End
+        let has_ended = (window.is_end || is_stuck) && !sink.is_full();
+        Ok(if has_ended { ReadResult::End } else { ReadResult::More })
+    }
+
+    /// Returns when `known`, whose file now has `stamp`, will count as complete if it stays quiet.
+    /// Returns `None` if it may grow at any time.
+    fn final_at(&self, known: &Generation, stamp: Stamp, now: Moment) -> Option<Moment> {
+        let quiet = if self.finish == Some(Finish::Everything) {
+            FINISHING_QUIET
+        } else if known.is_rotated {
+            ROTATED_QUIET
         } else {
-            ReadResult::More
-        })
+            return None;
+        };
+        let changed_at = if stamp == known.saved.stamp { known.changed_at } else { now };
+        Some(changed_at.after(quiet))
     }
 
     /// Reads up to `length` bytes after the read position of `known` into `windows[slot]`, along
     /// with the bytes needed to verify its checksums. Fails with `Changed` if they do not match.
     fn load(&mut self, known: &Generation, slot: usize, length: usize) -> Result<(), ReadResult> {
-        let file =
-            self.handles.keep(known.saved.id, known.location.as_deref().ok_or(ReadResult::End)?)?;
-        let (stamp, head) = (Stamp::of(&file.metadata()?), &known.saved.head);
+        let location = known.location.as_deref().ok_or(ReadResult::End)?;
+        let file = self.handles.keep(known.saved.id, location)?;
+        let stamp = Stamp::of(&file.metadata()?);
+        let compression = Compression::of(&file)?;
+        let head = &known.saved.head;
+
         let start = known.cursor.offset.saturating_sub(Mark::BYTES as u64);
-        let (end, compression) = (known.cursor.offset + length as u64, Compression::of(&file)?);
+        let end = known.cursor.offset + length as u64;
+
         let window = &mut self.windows[slot];
         if let Some(compression) = compression {
             if stamp != known.saved.stamp {
                 return Err(ReadResult::Changed);
             }
             let open = open_archive(&mut self.archives, known, &file, compression)?;
-            open.archive
-                .read(start, (end - start) as usize)
-                .ok_or(ReadResult::More)?
-                .clone_into(&mut window.bytes);
+            let bytes = open.archive.read(start, (end - start) as usize).ok_or(ReadResult::More)?;
+            bytes.clone_into(&mut window.bytes);
             window.prefix.clone_from(&open.prefix);
             let reached = start + window.bytes.len() as u64;
             window.length = if reached < end { reached } else { known.saved.end.offset };
         } else {
             window.length = data_length(&file, stamp.size)?;
-            read_range(
-                &file,
-                start..end.min(window.length.max(known.cursor.offset)),
-                &mut window.bytes,
-            )?;
+            let available = window.length.max(known.cursor.offset);
+            read_range(&file, start..end.min(available), &mut window.bytes)?;
+
             // Read the prefix last, so that it reveals a truncation during the read above.
             let is_past_head =
                 usize::from(head.length) == Head::BYTES && start > Head::BYTES as u64;
@@ -301,9 +342,12 @@ impl Reader {
                 return Err(ReadResult::Changed);
             }
         }
+
         window.cursor = (known.cursor.offset - start) as usize;
-        (window.stamp, window.is_archive, window.is_end) =
-            (stamp, compression.is_some(), window.length <= end);
+        window.stamp = stamp;
+        window.is_archive = compression.is_some();
+        window.is_end = window.length <= end;
+
         let is_same =
             window.bytes.get(..window.cursor).is_some_and(|before| known.cursor.matches(before))
                 && window.length >= head.length.into()
@@ -325,7 +369,8 @@ fn open_archive<'a>(
     file: &File,
     compression: Compression,
 ) -> Result<&'a mut OpenArchive, ReadResult> {
-    let (number, identity) = (known.saved.number, (known.saved.id, known.saved.stamp));
+    let number = known.saved.number;
+    let identity = (known.saved.id, known.saved.stamp);
     let open = match archives.remove(&number).filter(|open| open.file == identity) {
         Some(open) => open,
         None if archives.len() >= ARCHIVES_MAX => return Err(ReadResult::Deferred),
@@ -340,13 +385,18 @@ fn open_archive<'a>(
 
 fn advance(known: &mut Generation, window: &Window, consumed: usize, has_records: bool, now: Now) {
     if known.saved.stamp != window.stamp || known.saved.end.offset != window.length {
-        (known.saved.stamp, known.saved.end.offset) = (window.stamp, window.length);
-        (known.saved.state, known.changed_at) = (State::Active, now.moment);
+        known.saved.stamp = window.stamp;
+        known.saved.end.offset = window.length;
+        known.saved.state = State::Active;
+        known.changed_at = now.moment;
     }
     known.extend_head(&window.prefix, now.wall);
+
     if consumed > 0 {
         let offset = known.cursor.offset + consumed as u64;
         known.cursor = Mark::new(offset, &window.bytes[..window.cursor + consumed]);
-        known.emitted = if has_records { offset } else { known.emitted };
+        if has_records {
+            known.emitted = offset;
+        }
     }
 }

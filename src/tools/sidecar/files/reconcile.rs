@@ -93,8 +93,7 @@ pub(crate) fn reconcile(
     now: Now,
     booted_at: u64,
 ) -> Outcome {
-    let (taken, files) = (vec![false; listing.files.len()], listing.files.as_slice());
-    let (undecided, unsettled, relatives, outcome) = Default::default();
+    let files = listing.files.as_slice();
     let mut pass = Pass {
         table,
         listing,
@@ -102,25 +101,42 @@ pub(crate) fn reconcile(
         contents,
         now,
         booted_at,
-        taken,
-        undecided,
-        unsettled,
-        relatives,
-        outcome,
+        taken: vec![false; files.len()],
+        undecided: BTreeSet::new(),
+        unsettled: BTreeSet::new(),
+        relatives: OnceCell::new(),
+        outcome: Outcome::default(),
     };
+
     let numbers: Vec<u32> = pass.table.iter().rev().map(|known| known.saved.number).collect();
-    numbers.iter().for_each(|number| pass.locate(*number));
-    pass.taken.iter_mut().zip(files).for_each(|(taken, file)| *taken = *taken || is_stub(file));
+    for number in &numbers {
+        pass.locate(*number);
+    }
+    for (taken, file) in pass.taken.iter_mut().zip(files) {
+        *taken = *taken || is_stub(file);
+    }
     pass.relocate_all();
     pass.admit_all();
+
     // A missing generation may be in a file that is reserved by another generation's pending query.
     let waiting = pass.unsettled.iter().flat_map(|path| pass.table.at(path));
     pass.undecided.extend(waiting.map(|known| known.saved.number));
-    numbers.iter().for_each(|number| pass.report_if_lost(*number));
+    for number in numbers {
+        pass.report_if_lost(number);
+    }
+
     let held = pass.unsettled.iter().flat_map(|path| pass.table.at(path));
     pass.outcome.held.extend(held.map(|known| known.saved.number));
     pass.outcome.is_pending |= !pass.outcome.held.is_empty();
     pass.outcome
+}
+
+/// How much of a generation's known content a copy must have.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Extent {
+    Whole,
+    /// The copy lacks the end, as after `copytruncate`.
+    Shorter,
 }
 
 struct Pass<'a> {
@@ -160,7 +176,9 @@ impl<'a> Pass<'a> {
         self.undecided.insert(known.saved.number);
         if reason == Unavailable::Pending {
             self.outcome.is_pending = true;
-            self.unsettled.extend(known.is_followed().then(|| known.saved.path.clone()));
+            if known.is_followed() {
+                self.unsettled.insert(known.saved.path.clone());
+            }
         }
     }
 
@@ -169,23 +187,29 @@ impl<'a> Pass<'a> {
     fn locate(&mut self, number: u32) {
         let Some(known) = self.table.get(number).cloned() else { return };
         let Some(&index) = self.listing.by_id.get(&known.saved.id) else {
-            return self.table.update(number, |known| known.location = None);
+            self.table.update(number, |known| known.location = None);
+            return;
         };
-        let (file, is_empty) = (&self.files[index], known.saved.head.length == 0);
+        let file = &self.files[index];
+        let is_empty = known.saved.head.length == 0;
+
         // Version 1 kept two checkpoints of a file that two globs matched.
         let is_duplicate = self.taken[index] && self.holds(file, &known) == Ok(true);
-        if is_duplicate || known.saved.state == State::Ignored && file.target.is_some() && !is_empty
-        {
+        let is_now_matched = known.saved.state == State::Ignored && file.target.is_some();
+        if is_duplicate || (is_now_matched && !is_empty) {
             self.table.remove(number);
             return;
         }
-        if let Some(target) = &file.target
-            && (known.rule.is_none()
-                || is_empty && file.origins.is_empty() && target.path != known.saved.path)
-        {
-            self.table.set_path(number, target.path.clone());
-            self.table.update(number, |known| known.rule = Some(target.rule.clone()));
+
+        if let Some(target) = &file.target {
+            let is_other_log =
+                is_empty && file.origins.is_empty() && target.path != known.saved.path;
+            if known.rule.is_none() || is_other_log {
+                self.table.set_path(number, target.path.clone());
+                self.table.update(number, |known| known.rule = Some(target.rule.clone()));
+            }
         }
+
         match self.verify(&known, index) {
             Ok(true) => {}
             Ok(false) => self.table.update(number, |known| {
@@ -203,7 +227,8 @@ impl<'a> Pass<'a> {
     /// Checks that `files[index]`, which has the saved inode of `known`, still matches its
     /// checksums. If so, records the file as its location and returns true.
     fn verify(&mut self, known: &Generation, index: usize) -> QueryResult<bool> {
-        let (file, saved) = (&self.files[index], &known.saved);
+        let file = &self.files[index];
+        let saved = &known.saved;
         if self.taken[index] {
             return Ok(false);
         }
@@ -211,8 +236,10 @@ impl<'a> Pass<'a> {
             self.assign(saved.number, index);
             return Ok(true);
         }
+
         // Sampled before the check, so that a truncation in between cannot go unnoticed.
-        let (end, prefix) = (self.contents.end(file)?, self.contents.prefix(file)?);
+        let end = self.contents.end(file)?;
+        let prefix = self.contents.prefix(file)?;
         if !saved.head.matches(&prefix) || !self.contents.contains(file, required_mark(known))? {
             // A power failure may have cut off the end of the file.
             let is_before_boot = saved.since.max(saved.stamp.modified) < self.booted_at;
@@ -223,11 +250,15 @@ impl<'a> Pass<'a> {
             if !(is_before_boot && is_first_check && is_cut) {
                 return Ok(false);
             }
+
             self.table.update(saved.number, |known| {
                 known.saved.head = Head::of(&prefix);
-                known.cursor = if end.offset < known.cursor.offset { end } else { known.cursor };
+                if end.offset < known.cursor.offset {
+                    known.cursor = end;
+                }
             });
         }
+
         self.assign_sampled(saved.number, index, &prefix, end);
         Ok(true)
     }
@@ -238,27 +269,33 @@ impl<'a> Pass<'a> {
     }
 
     fn assign(&mut self, number: u32, index: usize) {
-        let (file, now) = (&self.files[index], self.now.moment);
+        let file = &self.files[index];
+        let now = self.now.moment;
         self.taken[index] = true;
         self.table.update(number, |known| {
-            let is_rotated = file.target.is_none()
-                || file.origins.iter().any(|(origin, _)| origin.path == known.saved.path)
-                    && file.target.as_ref().is_some_and(|target| target.path != known.saved.path);
-            if known.location.is_none()
+            let path = &known.saved.path;
+            let is_rotated = file.target.as_ref().is_none_or(|target| {
+                target.path != *path && file.origins.iter().any(|(origin, _)| origin.path == *path)
+            });
+            let has_changed = known.location.is_none()
                 || known.saved.stamp != file.stamp
-                || known.is_rotated != is_rotated
-            {
+                || known.is_rotated != is_rotated;
+            if has_changed {
                 known.changed_at = now;
             }
-            if known.saved.state == State::Lost
-                || known.saved.state == State::Drained && !is_rotated
-            {
+
+            let is_live_again = known.saved.state == State::Drained && !is_rotated;
+            if known.saved.state == State::Lost || is_live_again {
                 known.saved.state = State::Active;
             }
-            (known.saved.id, known.saved.stamp, known.is_deleted) =
-                (file.id, file.stamp, file.is_deleted);
-            (known.location, known.is_rotated) = (Some(file.path.clone()), is_rotated);
-            (known.is_truncated, known.missing_since) = (false, None);
+
+            known.saved.id = file.id;
+            known.saved.stamp = file.stamp;
+            known.location = Some(file.path.clone());
+            known.is_deleted = file.is_deleted;
+            known.is_rotated = is_rotated;
+            known.is_truncated = false;
+            known.missing_since = None;
         });
     }
 
@@ -289,6 +326,7 @@ impl<'a> Pass<'a> {
                 by_path.entry(path).or_default().push(index);
             }
         }
+
         let unlocated = self.table.iter().filter(|known| {
             let needs_file = self.holder(known).is_none_or(|file| file.is_deleted);
             needs_file && known.rule.is_some() && !self.undecided.contains(&known.saved.number)
@@ -297,14 +335,18 @@ impl<'a> Pass<'a> {
             .map(|known| (Reverse(verified_bytes(known)), known.saved.rank, known.saved.number))
             .collect();
         unlocated.sort_unstable();
-        for accepts_shorter in [false, true] {
-            for (.., number) in unlocated.iter().filter(|_| !by_path.is_empty()) {
+        if by_path.is_empty() {
+            return;
+        }
+
+        for extent in [Extent::Whole, Extent::Shorter] {
+            for (.., number) in &unlocated {
                 let Some(known) = self.table.get(*number).cloned() else { continue };
                 let is_open = known.location.is_none()
                     && known.is_followed()
                     && !self.unsettled.contains(&known.saved.path);
-                if !accepts_shorter || is_open {
-                    self.relocate(&known, &self.candidates(&known, &by_path), accepts_shorter);
+                if extent == Extent::Whole || is_open {
+                    self.relocate(&known, &self.candidates(&known, &by_path), extent);
                 }
             }
         }
@@ -313,7 +355,8 @@ impl<'a> Pass<'a> {
     /// Returns the indices of the listed files that may be a copy or archive of `known`, judging by
     /// name, size and time. The most likely comes first.
     fn candidates(&self, known: &Generation, by_path: &HashMap<&Path, Vec<usize>>) -> Vec<usize> {
-        let (saved, name) = (&known.saved, names::of(&known.saved.path));
+        let saved = &known.saved;
+        let name = names::of(&saved.path);
         let at = |path: &Path| by_path.get(path).into_iter().flatten().copied();
         let searched =
             self.listing.searched.get(&saved.number).into_iter().flat_map(|dirs| dirs.iter());
@@ -322,6 +365,7 @@ impl<'a> Pass<'a> {
         let mut found: Vec<usize> = at(&saved.path)
             .chain(others.filter(|index| self.files[*index].target.is_none()))
             .collect();
+
         let is_distinctive = verified_bytes(known) >= DISTINCTIVE_BYTES && known.is_followed();
         found.retain(|index| {
             let file = &self.files[*index];
@@ -330,9 +374,10 @@ impl<'a> Pass<'a> {
                 let was_absent = known.is_deleted && known.changed_at < self.now.moment;
                 let extends = verified_bytes(known) >= REPLACEMENT_BYTES
                     && file.stamp.size > saved.end.offset;
-                let is_conclusive = extends && !was_absent || file.stamp == saved.stamp;
+                let is_conclusive = (extends && !was_absent) || file.stamp == saved.stamp;
                 return is_conclusive && !matches!(saved.state, State::Complete | State::Ignored);
             }
+
             let is_named = match verified_bytes(known) {
                 0 => {
                     known.is_followed()
@@ -343,8 +388,10 @@ impl<'a> Pass<'a> {
             };
             let is_recent = file.stamp.modified.saturating_add(TIME_SLACK) >= saved.stamp.modified;
             let is_allowed = known.rule.as_ref().is_some_and(|rule| !rule.excludes(&file.path));
-            known.location.is_none() && is_allowed && (is_distinctive || is_named && is_recent)
+            let is_likely = is_distinctive || (is_named && is_recent);
+            known.location.is_none() && is_allowed && is_likely
         });
+
         found.retain(|index| !self.taken[*index]);
         found.sort_by_cached_key(|index| {
             let file = &self.files[*index];
@@ -359,24 +406,27 @@ impl<'a> Pass<'a> {
         found
     }
 
-    fn relocate(&mut self, known: &Generation, candidates: &[usize], accepts_shorter: bool) {
+    fn relocate(&mut self, known: &Generation, candidates: &[usize], extent: Extent) {
         for (position, index) in candidates.iter().enumerate() {
-            let moved = if accepts_shorter {
-                self.move_to_shorter(known, *index)
-            } else {
-                self.move_to(known, *index)
+            let moved = match extent {
+                Extent::Whole => self.move_to(known, *index),
+                Extent::Shorter => self.move_to_shorter(known, *index),
             };
             match moved {
                 Ok(true) => return,
                 Ok(false) | Err(Unavailable::Failed) => {}
                 Err(Unavailable::Pending) => {
+                    // Reserve the remaining candidates, unless their start rules them out.
                     for index in &candidates[position..] {
                         let prefix = self.contents.prefix(&self.files[*index]);
-                        self.taken[*index] =
-                            !prefix.is_ok_and(|prefix| !known.saved.head.overlaps(&prefix));
+                        self.taken[*index] = match prefix {
+                            Ok(prefix) => known.saved.head.overlaps(&prefix),
+                            Err(_) => true,
+                        };
                     }
                     self.unsettled.insert(known.saved.path.clone());
-                    return self.postpone(known, Unavailable::Pending);
+                    self.postpone(known, Unavailable::Pending);
+                    return;
                 }
             }
         }
@@ -385,21 +435,24 @@ impl<'a> Pass<'a> {
     /// Makes `files[index]` the location of `known`, if that file has all the content that is known
     /// of the generation. Returns whether it did.
     fn move_to(&mut self, known: &Generation, index: usize) -> QueryResult<bool> {
-        let (file, saved) = (&self.files[index], &known.saved);
+        let file = &self.files[index];
+        let saved = &known.saved;
         let prefix = self.contents.prefix(file)?;
         if !saved.head.matches(&prefix) || !self.contents.contains(file, required_mark(known))? {
             return Ok(false);
         }
+
         let end = self.contents.end(file)?;
         let may_be_longer = match saved.state {
             State::Active | State::Lost => true,
             _ => {
                 verified_bytes(known) >= DISTINCTIVE_BYTES
-                    || saved.state == State::Drained && self.is_unique(known)
+                    || (saved.state == State::Drained && self.is_unique(known))
             }
         };
         let fits = end.offset == saved.end.offset
-            || end.offset > saved.end.offset && may_be_longer && !self.is_copy(file, &prefix)?;
+            || (end.offset > saved.end.offset && may_be_longer && !self.is_copy(file, &prefix)?);
+
         if fits {
             if replaces(file, known) {
                 self.notify(&saved.path, Notice::Replaced);
@@ -413,9 +466,8 @@ impl<'a> Pass<'a> {
     /// the same log, so that they identify it.
     fn is_unique(&self, known: &Generation) -> bool {
         let start = |known: &Generation| known.saved.head.steps[0];
-        verified_bytes(known) > 0
-            && self.table.at(&known.saved.path).filter(|other| start(other) == start(known)).count()
-                == 1
+        let alike = self.table.at(&known.saved.path).filter(|other| start(other) == start(known));
+        verified_bytes(known) > 0 && alike.count() == 1
     }
 
     /// Makes `files[index]` the location of `known`, if that file is a copy that lacks the end of
@@ -423,25 +475,30 @@ impl<'a> Pass<'a> {
     /// the lines written between the copy and the truncation. Some of them may already have been
     /// read.
     fn move_to_shorter(&mut self, known: &Generation, index: usize) -> QueryResult<bool> {
-        let (file, saved) = (&self.files[index], &known.saved);
+        let file = &self.files[index];
+        let saved = &known.saved;
         let prefix = self.contents.prefix(file)?;
         if replaces(file, known) || saved.head.length == 0 || !saved.head.overlaps(&prefix) {
             return Ok(false);
         }
+
         let end = self.contents.end(file)?;
         let is_read = end.offset < known.cursor.offset;
-        if end.offset >= saved.end.offset
-            || !is_read && !self.contents.contains(file, known.cursor)?
-            || self.is_copy(file, &prefix)?
-        {
+        if end.offset >= saved.end.offset {
             return Ok(false);
         }
+        let agrees = is_read || self.contents.contains(file, known.cursor)?;
+        if !agrees || self.is_copy(file, &prefix)? {
+            return Ok(false);
+        }
+
         match saved.end.offset.saturating_sub(end.offset.max(known.cursor.offset)) {
             0 => self.notify(&saved.path, Notice::Truncated),
             bytes => {
                 self.notify(&saved.path, Notice::Lost { offset: saved.end.offset - bytes, bytes })
             }
         }
+
         self.table.update(saved.number, |known| {
             known.saved.head = Head::of(&prefix);
             known.saved.state = if is_read { State::Complete } else { State::Active };
@@ -463,6 +520,7 @@ impl<'a> Pass<'a> {
             }
             index
         };
+
         let relatives = origins()
             .filter(|_| file.target.is_none())
             .filter_map(|path| self.relatives.get_or_init(index).get(path));
@@ -485,6 +543,7 @@ impl<'a> Pass<'a> {
                 }
                 continue;
             };
+
             let start = match self.contents.prefix(original) {
                 Err(Unavailable::Failed) => continue,
                 start => start?,
@@ -513,12 +572,14 @@ impl<'a> Pass<'a> {
         unknown.sort_by_key(|index| {
             (files[*index].target.is_none(), files[*index].path.as_os_str().len())
         });
+
         for index in unknown {
             let file = &files[index];
             let admitted = match &file.target {
                 Some(target) => self.admit_match(index, target),
                 None => self.admit_rotation(index),
             };
+
             if admitted == Err(Unavailable::Failed) && self.may_be_new_rotation(file) {
                 self.outcome.unread_rotations.insert(file.id);
             }
@@ -558,7 +619,9 @@ impl<'a> Pass<'a> {
             }
             return self.admit_rotation(index);
         }
-        let (end, prefix) = (self.contents.end(file)?, self.contents.prefix(file)?);
+
+        let end = self.contents.end(file)?;
+        let prefix = self.contents.prefix(file)?;
         // A symlink may point to a file that is named like a rotation of the link.
         let is_live = file.origins.iter().any(|(origin, _)| origin.path == target.path);
         // `app-2.log` is a separate log, unless `app.log` is truncated soon after it appears.
@@ -571,6 +634,7 @@ impl<'a> Pass<'a> {
             self.outcome.copies.push((file.path.clone(), file.stamp));
             return Ok(());
         }
+
         let skips = target.rule.starts_at_end && self.table.scanned_at(&target.path).is_none();
         let start =
             if skips { self.contents.last_line_end(file, &target.rule)? } else { Mark::default() };
@@ -583,15 +647,15 @@ impl<'a> Pass<'a> {
 
     fn admit_rotation(&mut self, index: usize) -> QueryResult<()> {
         let file = &self.files[index];
-        let (name, Some((closest, _))) = (names::of(&file.path), file.origins.first()) else {
-            return Ok(());
-        };
-        let scanned_at = self.table.scanned_at(&closest.path);
-        let is_old =
-            file.stamp.modified < scanned_at.unwrap_or(self.now.wall.saturating_sub(TIME_SLACK));
+        let name = names::of(&file.path);
+        let Some((closest, _)) = file.origins.first() else { return Ok(()) };
         if names::is_temporary(&name) || file.stamp.size == 0 {
             return Ok(());
         }
+
+        let scanned_at = self.table.scanned_at(&closest.path);
+        let is_old =
+            file.stamp.modified < scanned_at.unwrap_or(self.now.wall.saturating_sub(TIME_SLACK));
         let is_compressed = names::is_compressed(&name) || self.contents.is_compressed(file)?;
         if is_compressed && (is_old || scanned_at.is_none()) {
             // Later scans skip the archive by its age or its inode, without decompressing it.
@@ -600,11 +664,14 @@ impl<'a> Pass<'a> {
             }
             return Ok(());
         }
+
         let prefix = self.contents.prefix(file)?;
         if prefix.is_empty() || self.is_copy(file, &prefix)? {
             return Ok(());
         }
-        let (end, is_new) = (self.contents.end(file)?, !is_old && scanned_at.is_some());
+
+        let end = self.contents.end(file)?;
+        let is_new = !is_old && scanned_at.is_some();
         let delay = if is_compressed { COMPRESSION_DELAY_MAX } else { SECOND };
         let written = file.stamp.modified.saturating_sub(delay);
         let rotated = file.origins.iter().find(|(origin, style)| {
@@ -617,8 +684,11 @@ impl<'a> Pass<'a> {
             }
             self.notify(&file.path, Notice::NoRotation(closest.path.clone()));
         }
-        let (origin, state) =
-            rotated.map_or((closest, State::Ignored), |(origin, _)| (origin, State::Active));
+
+        let (origin, state) = match rotated {
+            Some((origin, _)) => (origin, State::Active),
+            None => (closest, State::Ignored),
+        };
         if let Some(number) = self.add(origin, state, Mark::default()) {
             self.assign_sampled(number, index, &prefix, end);
             self.order_before_newer(file, &origin.path);
@@ -661,7 +731,10 @@ impl<'a> Pass<'a> {
         });
         let newer: BTreeSet<_> =
             newer.map(|known| (known.saved.rank, known.saved.number)).collect();
-        newer.into_iter().for_each(|(_, number)| self.table.move_last(number));
+
+        for (_, number) in newer {
+            self.table.move_last(number);
+        }
     }
 
     fn add(&mut self, target: &Target, state: State, committed: Mark) -> Option<u32> {
@@ -669,36 +742,45 @@ impl<'a> Pass<'a> {
             Checkpoint { committed, ..Checkpoint::new(state, target.path.clone(), self.now.wall) };
         let follows_rotation =
             state == State::Active && self.table.at(&target.path).next().is_some();
-        let number = self
-            .table
-            .add(Generation { rule: Some(target.rule.clone()), ..Generation::new(saved) });
-        if number.is_none() {
+        let generation = Generation { rule: Some(target.rule.clone()), ..Generation::new(saved) };
+        let Some(number) = self.table.add(generation) else {
             self.notify(&Path::new(target.rule.pattern.as_str()).into(), Notice::TooManyFiles);
+            return None;
+        };
+
+        if follows_rotation {
+            // The rotation may still be under way: confirm the order with another scan.
+            self.outcome.held.insert(number);
         }
-        // The rotation may still be under way: confirm the order with another scan.
-        self.outcome.held.extend(number.filter(|_| follows_rotation));
-        number
+        Some(number)
     }
 
     /// Reports generation `number` as lost if no file has held its content for a grace period. This
     /// is the last step of a scan.
     fn report_if_lost(&mut self, number: u32) {
-        let missing =
-            self.table.get(number).filter(|known| known.is_followed() && known.location.is_none());
-        let Some(known) = missing.filter(|_| !self.undecided.contains(&number)).cloned() else {
+        let Some(known) = self.table.get(number) else { return };
+        let is_missing = known.is_followed() && known.location.is_none();
+        if !is_missing || self.undecided.contains(&number) {
             return;
-        };
+        }
+        let known = known.clone();
+
         let since = known.missing_since.unwrap_or(self.now.moment);
         let grace =
             if self.listing.is_torn_at(&known.saved.path) { TORN_GRACE } else { MISSING_GRACE };
         if self.now.moment.since(since) < grace {
             self.table.update(number, |known| known.missing_since = Some(since));
-            return self.postpone(&known, Unavailable::Pending);
+            self.postpone(&known, Unavailable::Pending);
+            return;
         }
-        let (path, offset, bytes) = (&known.saved.path, known.cursor.offset, known.unread_bytes());
+
+        let path = &known.saved.path;
+        let offset = known.cursor.offset;
+        let bytes = known.unread_bytes();
         match known.saved.state {
             State::Drained => {
-                return self.table.update(number, |known| known.complete(self.now.wall));
+                self.table.update(number, |known| known.complete(self.now.wall));
+                return;
             }
             _ if known.saved.is_excluded => {}
             _ if known.is_truncated && bytes == 0 => self.notify(path, Notice::Truncated),
@@ -708,7 +790,8 @@ impl<'a> Pass<'a> {
             _ => self.notify(path, Notice::Lost { offset, bytes }),
         }
         self.table.update(number, |known| {
-            (known.saved.state, known.saved.since) = (State::Lost, self.now.wall)
+            known.saved.state = State::Lost;
+            known.saved.since = self.now.wall;
         });
     }
 }
@@ -716,8 +799,8 @@ impl<'a> Pass<'a> {
 /// Whether a file is an archive that does not have its magic bytes yet.
 fn is_stub(file: &ListedFile) -> bool {
     let name = names::of(&file.path);
-    file.stamp.size < MAGIC_BYTES
-        && (names::is_compressed(&name) || names::is_temporary(&name) && !file.origins.is_empty())
+    let is_temporary_rotation = names::is_temporary(&name) && !file.origins.is_empty();
+    file.stamp.size < MAGIC_BYTES && (names::is_compressed(&name) || is_temporary_rotation)
 }
 
 /// Returns the offset and checksum that a file must match to count as holding the content of

@@ -7,7 +7,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use crate::sys::fs::file_id::FileId;
-use crate::tools::sidecar::files::checkpoint::{Stamp, State};
+use crate::tools::sidecar::files::checkpoint::{Checkpoint, Stamp, State};
 use crate::tools::sidecar::files::handles::Handles;
 use crate::tools::sidecar::files::parse::pod;
 use crate::tools::sidecar::files::reader::ROTATED_QUIET;
@@ -45,33 +45,37 @@ pub(crate) fn rotated_files(table: &mut Table, handles: &mut Handles, now: Now) 
     // A drained file needs no attention until a scan fails to find it.
     let rotated = rotated.filter(|known| known.saved.state == State::Active || known.is_deleted);
     let rotated: Vec<Generation> = rotated.cloned().collect();
-    let (mut deleted, mut by_glob) = (Deleted::default(), HashMap::<&str, u64>::new());
+
+    let mut deleted = Deleted::default();
+    let mut by_glob = HashMap::<&str, u64>::new();
     for known in &rotated {
-        let (number, id, Some(rule)) = (known.saved.number, known.saved.id, &known.rule) else {
-            continue;
-        };
+        let Some(rule) = &known.rule else { continue };
+        let Checkpoint { number, id, .. } = known.saved;
         let metadata = handles.get(id).and_then(|file| file.metadata().ok());
         let is_unchanged =
             metadata.as_ref().is_none_or(|metadata| Stamp::of(metadata) == known.saved.stamp);
-        let (is_read, quiet) =
-            (is_unchanged && known.unread_bytes() == 0, now.moment.since(known.changed_at));
+        let is_read = is_unchanged && known.unread_bytes() == 0;
+        let quiet = now.moment.since(known.changed_at);
         let has_ended = metadata.as_ref().is_some_and(|it| ended_by_deletion(known, it));
         if is_read && (has_ended || quiet >= ROTATED_QUIET) {
             table.update(number, |known| known.saved.state = State::Drained);
         }
+
         let Some(metadata) = metadata.filter(|metadata| metadata.nlink() == 0) else { continue };
         let held = by_glob.entry(rule.pattern.as_str()).or_default();
         *held += metadata.len();
-        if rule.deleted_bytes_max.is_none_or(|max| *held <= max)
-            && !(is_read && quiet >= DELETED_QUIET)
-        {
+        let is_within_limit = rule.deleted_bytes_max.is_none_or(|max| *held <= max);
+        let is_finished = is_read && quiet >= DELETED_QUIET;
+        if is_within_limit && !is_finished {
             deleted.bytes += metadata.len();
             continue;
         }
+
         handles.close(id);
         deleted.has_abandoned |= !is_read;
         table.update(number, |known| {
-            (known.location, known.saved.id) = (None, FileId::default());
+            known.location = None;
+            known.saved.id = FileId::default();
             if is_read {
                 known.complete(now.wall);
             }
@@ -94,12 +98,14 @@ pub(crate) fn idle_files(table: &Table, handles: &mut Handles) {
     if !handles.is_scarce() {
         return;
     }
+
     let idle = table.iter().filter(|known| {
         let may_close = !known.is_rotated || known.saved.state == State::Drained;
         may_close && known.unread_bytes() == 0 && handles.get(known.saved.id).is_some()
     });
     let mut idle: BTreeSet<_> =
         idle.map(|known| (known.saved.stamp.modified, known.saved.id)).collect();
+
     while handles.is_scarce()
         && let Some((_, id)) = idle.pop_first()
     {
@@ -117,18 +123,21 @@ pub(crate) fn fingerprints(table: &mut Table, now: Now) {
     let mut gone: Vec<&Generation> = gone.collect();
     // The checkpoints of globs that were removed from the configuration go last.
     gone.sort_unstable_by_key(|known| (known.rule.is_none(), since(known)));
-    let (mut by_path, mut expired) = (HashMap::<&Path, usize>::new(), Vec::new());
+
+    let mut by_path = HashMap::<&Path, usize>::new();
+    let mut expired = Vec::new();
     for (index, known) in gone.into_iter().rev().enumerate() {
         let count = by_path.entry(&known.saved.path).or_default();
         *count += 1;
         let is_surplus = *count > RETAINED_PER_PATH_MAX
             && known.rule.is_some()
             && since(known) < table.last_scan();
-        if is_surplus || index >= RETAINED_MAX || now.wall.saturating_sub(since(known)) >= RETENTION
-        {
+        let is_old = now.wall.saturating_sub(since(known)) >= RETENTION;
+        if is_surplus || is_old || index >= RETAINED_MAX {
             expired.push(known.saved.number);
         }
     }
+
     for number in expired {
         table.remove(number);
     }

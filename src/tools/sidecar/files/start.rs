@@ -19,6 +19,7 @@ pub(super) fn describe(rule: &Arc<Rule>, table: &Table, last_known: Option<u32>)
         .partition(|known| Some(known.saved.number) <= last_known);
     let (skipped, whole): (Vec<_>, Vec<_>) =
         new.iter().map(|known| known.cursor.offset).partition(|offset| *offset > 0);
+
     let end = format!("the end ({} skipped; see --start)", counted(skipped.iter().sum(), "byte"));
     let groups = [
         (resumed.len(), "the checkpoint (--start does not apply)"),

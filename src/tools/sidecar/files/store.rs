@@ -57,11 +57,16 @@ impl Store {
     ) -> io::Result<Option<(Self, Decoded)>> {
         file::create_private_directory(dir)?;
         let Some(lock) = SlotLock::acquire(dir)? else { return Ok(None) };
+
         let mut bytes = Vec::new();
         match file::open_private(&dir.join(FILE_NAME), File::options().read(true)) {
+            Ok(file) => {
+                file.take(FILE_BYTES_MAX).read_to_end(&mut bytes)?;
+            }
             Err(error) if error.kind() == io::ErrorKind::NotFound => {}
-            file => drop(file?.take(FILE_BYTES_MAX).read_to_end(&mut bytes)?),
+            Err(error) => return Err(error),
         }
+
         let store = Self { dir: dir.to_owned(), _lock: lock, instance, is_durable, file: None };
         Ok(Some((store, checkpoint::decode(&bytes)?)))
     }
@@ -76,6 +81,7 @@ impl Store {
         let changed = table.take_changed();
         let Some(mut entries) = self.file.take() else { return self.rewrite(table) };
         entries.write_header(self.instance, table)?;
+
         let mut globs = Vec::new();
         for number in changed {
             match table.checkpoint(number) {
@@ -84,12 +90,16 @@ impl Store {
                 None => entries.remove(number)?,
             }
         }
+
         // Write globs last: once a glob has an entry, every matching file without one counts as
         // new.
         let has_new_glob = globs.iter().any(|glob| !entries.used.contains_key(&glob.number));
         entries.sync(self.is_durable && has_new_glob)?;
-        globs.iter().try_for_each(|glob| entries.write(glob))?;
+        for glob in &globs {
+            entries.write(glob)?;
+        }
         entries.sync(self.is_durable && (sync || has_new_glob))?;
+
         self.file = Some(entries);
         Ok(())
     }
@@ -113,6 +123,7 @@ impl Store {
             file::create_private_directory(&self.dir)?;
             self._lock = SlotLock::acquire(&self.dir)?.ok_or(io::ErrorKind::ResourceBusy)?;
         }
+
         let path = self.dir.join(NEW_FILE_NAME);
         let mut entries = Entries {
             file: file::open_private(
@@ -127,9 +138,13 @@ impl Store {
             is_synced: false,
             has_new: false,
         };
+
         entries.write_header(self.instance, table)?;
-        table.checkpoints().try_for_each(|checkpoint| entries.write(&checkpoint))?;
+        for checkpoint in table.checkpoints() {
+            entries.write(&checkpoint)?;
+        }
         entries.sync(self.is_durable)?;
+
         fs::rename(&path, self.dir.join(FILE_NAME))?;
         if self.is_durable {
             file::sync_directory(&self.dir)?;
@@ -158,6 +173,7 @@ impl Entries {
         if let Some((offset, _)) = known {
             return self.write_at(&bytes, *offset);
         }
+
         let offset = self.free.get_mut(&bytes.len()).and_then(Vec::pop).unwrap_or(self.length);
         self.length = self.length.max(offset + bytes.len() as u64);
         self.write_at(&bytes, offset)?;
@@ -181,7 +197,8 @@ impl Entries {
     fn sync(&mut self, is_needed: bool) -> io::Result<()> {
         if is_needed && !self.is_synced {
             self.file.sync_data()?;
-            (self.is_synced, self.has_new) = (true, false);
+            self.is_synced = true;
+            self.has_new = false;
         }
         Ok(())
     }

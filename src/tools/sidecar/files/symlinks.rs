@@ -11,7 +11,8 @@ const LINKS_MAX: usize = 8;
 /// `location`, which is where the file was found.
 pub(crate) fn follow(path: &Path, location: &Path) -> Arc<[PathBuf]> {
     let resolved = location.canonicalize().unwrap_or_else(|_| location.to_owned());
-    let (mut paths, mut current) = (Vec::new(), path.to_owned());
+    let mut paths = Vec::new();
+    let mut current = path.to_owned();
     for _ in 0..LINKS_MAX {
         let Ok(target) = fs::read_link(&current) else { break };
         // A directory on the way may be a link too.
@@ -21,6 +22,7 @@ pub(crate) fn follow(path: &Path, location: &Path) -> Arc<[PathBuf]> {
         current = directory.join(target);
         paths.push(current.clone());
     }
+
     // The links may have been changed to point to another container's file since the scan.
     if !paths.is_empty()
         && current.canonicalize().is_ok_and(|end| end.parent() != resolved.parent())

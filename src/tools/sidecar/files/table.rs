@@ -79,7 +79,9 @@ impl Generation {
 
     /// Records that the cursor is at the final end of the content.
     pub(crate) fn complete(&mut self, now: u64) {
-        (self.saved.state, self.saved.end, self.saved.since) = (State::Complete, self.cursor, now);
+        self.saved.state = State::Complete;
+        self.saved.end = self.cursor;
+        self.saved.since = now;
     }
 
     /// Recomputes the checksums of the file's start if `prefix`, its first bytes, is longer than
@@ -154,6 +156,7 @@ impl Table {
         let Some(generation) = self.generations.get_mut(&number) else { return };
         let before = generation.checkpoint();
         change(generation);
+
         if generation.is_committed() {
             // Filtered lines are in no spool group, so nothing else commits them.
             generation.saved.committed = generation.cursor;
@@ -170,7 +173,8 @@ impl Table {
                 generation.saved.committed = mark;
             }
             if mark.offset > generation.cursor.offset {
-                (generation.cursor, generation.saved.state) = (mark, State::Active);
+                generation.cursor = mark;
+                generation.saved.state = State::Active;
                 // The file has changed since its stamp was saved.
                 generation.saved.stamp.size = 0;
             }
@@ -184,7 +188,8 @@ impl Table {
             return None;
         }
         let number = self.take_number();
-        (generation.saved.number, generation.saved.rank) = (number, number);
+        generation.saved.number = number;
+        generation.saved.rank = number;
         self.insert(generation);
         Some(number)
     }
@@ -205,6 +210,7 @@ impl Table {
     pub(crate) fn remove(&mut self, number: u32) -> Option<Generation> {
         let generation = self.generations.remove(&number)?;
         self.changed.insert(number);
+
         let numbers = self.by_path.get_mut(&generation.saved.path)?;
         numbers.retain(|other| *other != number);
         if numbers.is_empty() {
@@ -235,6 +241,7 @@ impl Table {
             let number = self.take_number();
             self.globs.push((pattern.clone(), Checkpoint { number, ..saved }));
         }
+
         for (_, saved) in self.globs.iter_mut().filter(|(known, _)| known == pattern) {
             saved.since = time;
             self.changed.insert(saved.number);

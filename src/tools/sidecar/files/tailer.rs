@@ -109,16 +109,13 @@ impl Scans {
     }
 
     fn is_due(&self, now: Moment) -> bool {
+        let Some(last) = self.last else { return true };
+
         // A rotation changes several names: let it finish.
         let is_requested = self.requested_at.is_some_and(|at| now.since(at) >= BUSY_INTERVAL);
-        self.last.is_none_or(|last| {
-            now.since(last)
-                >= if is_requested {
-                    self.pause
-                } else {
-                    SCAN_INTERVAL.max(IDLE_PAUSES * self.pause)
-                }
-        })
+        let interval =
+            if is_requested { self.pause } else { SCAN_INTERVAL.max(IDLE_PAUSES * self.pause) };
+        now.since(last) >= interval
     }
 }
 
@@ -130,9 +127,6 @@ impl Tailer {
         reader: Reader,
         booted_at: u64,
     ) -> Self {
-        let (rules, inspector, queue, scans, busy, advanced, goals, store_problem) =
-            Default::default();
-        let (watch, polled_at, tick_at) = (Watcher::new(), Moment(0), Moment(0));
         Self {
             control,
             coverage: Coverage::resume(table.read_time),
@@ -140,19 +134,19 @@ impl Tailer {
             store,
             reader,
             booted_at,
-            rules,
-            inspector,
-            watch,
-            queue,
-            scans,
+            rules: Vec::new(),
+            inspector: Inspector::default(),
+            watch: Watcher::new(),
+            queue: ReadQueue::default(),
+            scans: Scans::default(),
             pods: FilePods::default(),
-            busy,
-            advanced,
-            goals,
-            store_problem,
+            busy: BTreeSet::new(),
+            advanced: BTreeSet::new(),
+            goals: None,
+            store_problem: None,
             read_failures: BTreeMap::new(),
-            polled_at,
-            tick_at,
+            polled_at: Moment(0),
+            tick_at: Moment(0),
         }
     }
 
@@ -160,10 +154,18 @@ impl Tailer {
     /// full.
     pub(crate) fn maintain(&mut self, now: Now) {
         self.coverage.set_time(now.wall);
-        let has_new_rules = self.control.take_rules().map(|rules| self.set_rules(rules)).is_some();
-        if let Some(finish) = self.control.take_finish() {
-            (self.reader.finish, self.scans.last, self.goals) = (Some(finish), None, None);
+
+        let new_rules = self.control.take_rules();
+        let has_new_rules = new_rules.is_some();
+        if let Some(rules) = new_rules {
+            self.set_rules(rules);
         }
+        if let Some(finish) = self.control.take_finish() {
+            self.reader.finish = Some(finish);
+            self.scans.last = None;
+            self.goals = None;
+        }
+
         let changes = self.watch.take_events();
         if changes.names || changes.overflowed {
             self.scans.request(now);
@@ -175,15 +177,21 @@ impl Tailer {
         } else if is_scan_due {
             self.scan(now);
         }
+
         if !changes.written.is_empty() {
             self.poll_where(now, |dir| changes.written.contains(dir));
         }
         if now.moment.since(self.polled_at) >= BUSY_INTERVAL {
             self.polled_at = now.moment;
-            mem::take(&mut self.busy).into_iter().for_each(|number| self.poll(number, now));
-            self.reader.take_due(now.moment).into_iter().for_each(|number| self.queue.push(number));
+            for number in mem::take(&mut self.busy) {
+                self.poll(number, now);
+            }
+            for number in self.reader.take_due(now.moment) {
+                self.queue.push(number);
+            }
             self.queue.retry();
         }
+
         if is_scan_due || now.moment >= self.tick_at {
             self.tick(now);
         }
@@ -220,7 +228,9 @@ impl Tailer {
         if self.store_problem.is_some() {
             return false;
         }
-        let (counts, mut empty_reads) = (self.reader.parser.counts, 0);
+
+        let counts = self.reader.parser.counts;
+        let mut empty_reads = 0;
         while !sink.is_full()
             && empty_reads < EMPTY_READS_MAX
             && let Some((known, previous)) =
@@ -230,11 +240,12 @@ impl Tailer {
             let turn = self.read(&known, previous.as_ref(), sink, now);
             if self.reader.parser.counts.emitted > emitted {
                 self.advanced.extend(previous.iter().chain([&known]).map(|read| read.saved.number));
-            } else {
-                empty_reads += usize::from(matches!(turn, ReadResult::More));
+            } else if matches!(turn, ReadResult::More) {
+                empty_reads += 1;
             }
             self.end_turn(&known, turn, now);
         }
+
         if counts != self.reader.parser.counts {
             self.control.update(|status| status.metrics.records = self.reader.parser.counts);
         }
@@ -249,6 +260,7 @@ impl Tailer {
         if !advanced.is_empty() && self.store.has_unsynced_entries() {
             self.save(true);
         }
+
         let advanced = advanced.into_iter().filter_map(|number| self.table.get(number));
         advanced.flat_map(|known| known.cursor.to_positions(known.saved.number)).collect()
     }
@@ -258,7 +270,9 @@ impl Tailer {
     pub(crate) fn release(&mut self, positions: &[SourcePosition]) {
         let marks: Vec<_> = Mark::from_positions(positions).collect();
         if !marks.is_empty() {
-            marks.into_iter().for_each(|(number, mark)| self.table.commit(number, mark));
+            for (number, mark) in marks {
+                self.table.commit(number, mark);
+            }
             self.save(true);
         }
     }
@@ -284,6 +298,7 @@ impl Tailer {
             }
             Lookup::Pending | Lookup::Missing => self.control.pods.fallback(),
         };
+
         let is_excluded = pod.as_ref().is_some_and(|pod| pod.is_excluded);
         if is_excluded != known.saved.is_excluded {
             self.table.update(known.saved.number, |known| known.saved.is_excluded = is_excluded);
@@ -291,6 +306,7 @@ impl Tailer {
         if pod.as_ref().is_some_and(|pod| pod.is_truncated) {
             self.control.notify(&known.saved.path, &Notice::TooMuchMetadata);
         }
+
         let before = self.reader.parser.counts.emitted;
         let turn = self.reader.read(&mut self.table, known, previous, pod, sink, now);
         let emitted = self.reader.parser.counts.emitted - before;
@@ -302,14 +318,16 @@ impl Tailer {
     }
 
     fn end_turn(&mut self, known: &Generation, turn: ReadResult, now: Now) {
-        let (number, path) =
-            (known.saved.number, known.location.as_ref().unwrap_or(&known.saved.path));
+        let number = known.saved.number;
+        let path = known.location.as_ref().unwrap_or(&known.saved.path);
         self.read_failures.remove(&number);
+
         let is_read = self.table.get(number).is_some_and(|known| known.unread_bytes() == 0);
         if known.is_deleted && known.unread_bytes() > 0 && is_read {
             // Until a tick has marked it as drained, a restart would report it as lost.
             self.tick_at = now.moment;
         }
+
         match turn {
             ReadResult::More => self.queue.push(number),
             ReadResult::End => {
@@ -349,7 +367,9 @@ impl Tailer {
                 known.rule = rules::find(&self.rules, &known.saved.path).cloned()
             });
         }
-        (self.scans.last, self.scans.settled_at) = (None, None);
+
+        self.scans.last = None;
+        self.scans.settled_at = None;
     }
 
     /// Scans with new rules, and reports where their files are read from.
@@ -366,19 +386,25 @@ impl Tailer {
         let mut disk = DiskContents::new(&self.reader.handles, &mut self.inspector, now.wall);
         let outcome = reconcile(&mut self.table, &listing, &mut disk, now, self.booted_at);
         let mut failures = disk.failures;
-        outcome.notices.iter().for_each(|(path, notice)| self.control.notify(path, notice));
+        for (path, notice) in &outcome.notices {
+            self.control.notify(path, notice);
+        }
+
         failures.extend(self.open_and_queue());
         self.pods.update(&self.table, &self.control.pods, now.moment);
         self.pods.save_opt_outs(&mut self.table, &self.control.pods);
         self.cover(&listing, !outcome.is_pending, now);
         self.report(&listing, |id| failures.get(&id));
         self.track_never_read(&listing, &failures, &outcome.unread_rotations);
+
         self.scans.pause =
             SCAN_PAUSE_PER_ENTRY * (listing.files.len() + listing.directories.len()) as u32;
         // A file may have appeared in a directory before its watch began.
         let has_new_watch = self.watch.follow(&listing.directories);
         self.scans.requested_at = (outcome.is_pending || has_new_watch).then_some(now.moment);
-        (self.scans.last, self.scans.copies) = (Some(now.moment), outcome.copies);
+        self.scans.last = Some(now.moment);
+        self.scans.copies = outcome.copies;
+
         // A listing that changed while it was read cannot confirm the order of generations or
         // account for rotations.
         self.queue.held.retain(|number| {
@@ -387,23 +413,22 @@ impl Tailer {
             })
         });
         self.queue.held.extend(outcome.held);
-        let is_conclusive = !outcome.is_pending
-            && !listing
-                .files
-                .iter()
-                .any(|file| !file.origins.is_empty() && listing.is_torn_at(&file.path));
+
+        let may_lack_rotations =
+            |file: &ListedFile| !file.origins.is_empty() && listing.is_torn_at(&file.path);
+        let is_conclusive = !outcome.is_pending && !listing.files.iter().any(may_lack_rotations);
         // Only the next scan is sure to see what was being renamed during this one.
         let accounted = if is_conclusive { self.scans.settled_at.replace(now.wall) } else { None };
         // An unreadable rotation must still count as new once it can be read, also in a later run.
         let accounted = accounted.filter(|_| outcome.unread_rotations.is_empty());
         for rule in &self.rules {
-            if let Some(time) =
-                accounted.or((!self.table.knows_glob(&rule.pattern)).then_some(now.wall))
-            {
+            let is_new = !self.table.knows_glob(&rule.pattern);
+            if let Some(time) = accounted.or(is_new.then_some(now.wall)) {
                 self.table.set_scanned(&rule.pattern, time.saturating_sub(TIME_SLACK));
             }
         }
         self.store.check_exists();
+
         if outcome.is_pending {
             return;
         }
@@ -411,6 +436,7 @@ impl Tailer {
         if !self.rules.is_empty() {
             retire::fingerprints(&mut self.table, now);
         }
+
         if self.reader.finish.is_some() && self.goals.is_none() {
             let readable = self.table.iter().filter(|known| {
                 known.location.is_some() && !failures.contains_key(&known.saved.id)
@@ -457,12 +483,13 @@ impl Tailer {
     fn open_and_queue(&mut self) -> Vec<(FileId, String)> {
         self.reader.sweep(&self.table);
         let followed = || self.table.iter().filter(|known| known.is_followed());
-        let (handles, mut failures) = (&mut self.reader.handles, Vec::new());
+        let handles = &mut self.reader.handles;
         let needed: HashSet<FileId> = followed().map(|known| known.saved.id).collect();
         handles.retain(|id| needed.contains(id));
-        for (known, location) in
-            followed().filter_map(|known| Some((known, known.location.as_ref()?)))
-        {
+
+        let mut failures = Vec::new();
+        for known in followed() {
+            let Some(location) = &known.location else { continue };
             if known.unread_bytes() > 0 {
                 self.queue.push(known.saved.number);
             }
@@ -479,28 +506,37 @@ impl Tailer {
     /// Logs warnings about the paths that a scan could not read, and remembers for `problem` those
     /// that keep logs from being shipped. `failure` returns a file's read error, if it had one.
     fn report<'a>(&mut self, listing: &Listing, failure: impl Fn(FileId) -> Option<&'a String>) {
-        listing.warnings.iter().for_each(|(path, text)| self.control.warn(path, text));
-        let (mut working, mut failing) = (BTreeSet::new(), Vec::new());
+        for (path, text) in &listing.warnings {
+            self.control.warn(path, text);
+        }
         self.scans.unreadable.clone_from(&listing.unreadable);
         let behind = self.table.iter().filter(|known| may_be_behind(known, listing));
         let behind: HashSet<FileId> = behind.map(|known| known.saved.id).collect();
+
+        // The rules that have a readable file, and the unreadable files that rules match.
+        let mut working = BTreeSet::new();
+        let mut failing = Vec::new();
         for file in &listing.files {
             let rule = file.target.as_ref().map(|target| Arc::as_ptr(&target.rule));
-            match failure(file.id) {
-                None => working.extend(rule),
-                Some(text)
-                    if rule.is_some() || !file.origins.is_empty() || behind.contains(&file.id) =>
-                {
-                    self.control.warn(&file.path, text);
-                    // A rotation creates an empty file before it sets the permissions.
-                    if rule.is_some() && file.stamp.size > 0 || behind.contains(&file.id) {
-                        self.scans.unreadable.insert(file.path.to_path_buf(), text.clone());
-                    }
-                    failing.extend(rule.map(|rule| (rule, &file.path, text)));
-                }
-                Some(_) => {}
+            let Some(text) = failure(file.id) else {
+                working.extend(rule);
+                continue;
+            };
+            let is_behind = behind.contains(&file.id);
+            if rule.is_none() && file.origins.is_empty() && !is_behind {
+                continue;
+            }
+
+            self.control.warn(&file.path, text);
+            // A rotation creates an empty file before it sets the permissions.
+            if (rule.is_some() && file.stamp.size > 0) || is_behind {
+                self.scans.unreadable.insert(file.path.to_path_buf(), text.clone());
+            }
+            if let Some(rule) = rule {
+                failing.push((rule, &file.path, text));
             }
         }
+
         let failed = failing.into_iter().find(|(rule, ..)| !working.contains(rule));
         let problem = failed.map(|(_, path, text)| format!("{}: {text}", path.display()));
         self.scans.problem = listing.problem.clone().or(problem);
@@ -517,7 +553,9 @@ impl Tailer {
     ) {
         let Scans { never_read, unreadable, .. } = &mut self.scans;
         for file in &listing.files {
-            if file.target.is_some() && file.stamp.size > 0 && failures.contains_key(&file.id)
+            let is_unreadable_match =
+                file.target.is_some() && file.stamp.size > 0 && failures.contains_key(&file.id);
+            if is_unreadable_match
                 || rotations.contains(&file.id)
                 || never_read.contains_key(&file.id)
             {
@@ -527,14 +565,18 @@ impl Tailer {
         if never_read.is_empty() {
             return;
         }
-        self.table.iter().for_each(|known| drop(never_read.remove(&known.saved.id)));
+
+        for known in self.table.iter() {
+            never_read.remove(&known.saved.id);
+        }
         never_read.retain(|id, (path, bytes)| {
             if !listing.by_id.contains_key(id) && !listing.is_torn_at(path) {
                 // If it is still there, the configuration no longer matches it.
-                if fs::metadata(&**path).map_or_else(
-                    |error| error.kind() == io::ErrorKind::NotFound,
-                    |now| FileId::of(&now) != *id,
-                ) {
+                let is_gone = match fs::metadata(&**path) {
+                    Ok(metadata) => FileId::of(&metadata) != *id,
+                    Err(error) => error.kind() == io::ErrorKind::NotFound,
+                };
+                if is_gone {
                     self.control.notify(path, &Notice::NeverRead { bytes: *bytes });
                 }
                 return false;
@@ -560,29 +602,30 @@ impl Tailer {
     }
 
     fn poll_where(&mut self, now: Now, is_due: impl Fn(&Path) -> bool) {
-        let due = due_in(self.table.iter(), is_due);
-        due.into_iter().for_each(|number| self.poll(number, now));
+        for number in due_in(self.table.iter(), is_due) {
+            self.poll(number, now);
+        }
     }
 
     fn poll(&mut self, number: u32, now: Now) {
-        let Some((known, Some(location))) =
-            self.table.get(number).map(|known| (known, &known.location))
-        else {
-            return;
-        };
+        let Some(known) = self.table.get(number) else { return };
+        let Some(location) = &known.location else { return };
         let open = self.reader.handles.get(known.saved.id);
         let metadata = open.map_or_else(|| fs::metadata(location), fs::File::metadata);
         let Some(metadata) =
             metadata.ok().filter(|metadata| FileId::of(metadata) == known.saved.id)
         else {
-            return self.scans.request(now);
+            self.scans.request(now);
+            return;
         };
+
         let has_changed = Stamp::of(&metadata) != known.saved.stamp;
         // An empty file may have been filled, copied and truncated: the scan has to go first.
         let awaits_scan = known.saved.head.length == 0 && self.scans.requested_at.is_some();
         if has_changed && !awaits_scan {
             self.queue.push(number);
         }
+
         let is_recent =
             Duration::from_nanos(now.wall.abs_diff(known.saved.stamp.modified)) < BUSY_TIME;
         if known.is_followed() && (has_changed || is_recent) {
@@ -592,6 +635,7 @@ impl Tailer {
 
     fn tick(&mut self, now: Now) {
         self.tick_at = now.moment.after(TICK_INTERVAL);
+
         // Only a rotated file can be outside the watched directories.
         let reports_all_writes = self.watch.reports_all_writes();
         let unsure = self.table.iter().filter(|known| !reports_all_writes || known.is_rotated);
@@ -599,32 +643,26 @@ impl Tailer {
         let busy =
             self.busy.iter().filter_map(|number| self.table.get(*number)?.location.as_deref());
         self.watch.enable_writes_except(&busy.map(names::directory).collect());
-        unwatched.into_iter().for_each(|number| self.poll(number, now));
+        for number in unwatched {
+            self.poll(number, now);
+        }
+
         let deleted = retire::rotated_files(&mut self.table, &mut self.reader.handles, now);
         retire::idle_files(&self.table, &mut self.reader.handles);
         let has_changed = |(path, stamp): &(Arc<Path>, Stamp)| listing::has_changed(path, *stamp);
         if deleted.has_abandoned || self.scans.copies.iter().any(has_changed) {
             self.scans.request(now);
         }
+
         if self.control.take_missed() {
             self.coverage.on_missed();
         }
         self.coverage.update(&self.table, self.problem().is_some(), now);
         self.save(false);
-        let (mut unread, mut behind) = (Unread::default(), Vec::new());
-        for known in self.table.iter().filter(|known| known.is_followed()) {
-            // Writes through a memory map into preallocated space change neither size nor time.
-            if known.saved.end.offset < known.saved.stamp.size {
-                self.queue.push(known.saved.number);
-            }
-            unread.files += 1;
-            unread.bytes += known.unread_bytes();
-            behind.extend((known.unread_bytes() > 0).then_some(known));
-        }
-        behind.sort_by_key(|known| Reverse(known.unread_bytes()));
-        let largest = behind.iter().take(LARGEST_MAX);
-        unread.largest =
-            largest.map(|known| (known.saved.path.to_path_buf(), known.unread_bytes())).collect();
+
+        let unread = self.count_unread();
+        self.queue_preallocated();
+
         self.read_failures.retain(|number, _| {
             self.table
                 .get(*number)
@@ -632,18 +670,50 @@ impl Tailer {
         });
         let problem = self.problem();
         self.control.update(|status| {
-            (status.unread, status.metrics.deleted_bytes) = (unread, deleted.bytes);
+            status.unread = unread;
+            status.metrics.deleted_bytes = deleted.bytes;
             status.problem = problem;
         });
     }
 
+    /// Queues the files that end with preallocated space. Writes to it through a memory map change
+    /// neither size nor time.
+    fn queue_preallocated(&mut self) {
+        for known in self.table.iter().filter(|known| known.is_followed()) {
+            if known.saved.end.offset < known.saved.stamp.size {
+                self.queue.push(known.saved.number);
+            }
+        }
+    }
+
+    fn count_unread(&self) -> Unread {
+        let mut unread = Unread::default();
+        let mut behind = Vec::new();
+        for known in self.table.iter().filter(|known| known.is_followed()) {
+            unread.files += 1;
+            unread.bytes += known.unread_bytes();
+            if known.unread_bytes() > 0 {
+                behind.push(known);
+            }
+        }
+
+        behind.sort_by_key(|known| Reverse(known.unread_bytes()));
+        let largest = behind.iter().take(LARGEST_MAX);
+        unread.largest =
+            largest.map(|known| (known.saved.path.to_path_buf(), known.unread_bytes())).collect();
+        unread
+    }
+
     fn save(&mut self, sync: bool) {
         self.table.read_time = self.coverage.saved();
-        self.store_problem = self.store.save(&mut self.table, sync).err().map(|error| {
-            let text = format!("cannot save file checkpoints: {error}; reading is paused");
-            self.control.warn(self.store.dir(), &text);
-            text
-        });
+        self.store_problem = match self.store.save(&mut self.table, sync) {
+            Ok(()) => None,
+            Err(error) => {
+                let text = format!("cannot save file checkpoints: {error}; reading is paused");
+                self.control.warn(self.store.dir(), &text);
+                Some(text)
+            }
+        };
     }
 }
 
@@ -669,11 +739,18 @@ fn due_in<'a>(
 ) -> Vec<u32> {
     // Consecutive generations usually share a directory, so cache the last result.
     let mut last: Option<(&Path, bool)> = None;
-    let due = generations.filter(|known| known.is_followed()).filter_map(|known| {
-        let dir = names::directory(known.location.as_deref()?);
-        last.take_if(|(last, _)| last.as_os_str() != dir.as_os_str());
-        let (_, is_due) = *last.get_or_insert_with(|| (dir, is_due(dir)));
-        is_due.then_some(known.saved.number)
-    });
-    due.collect()
+    let mut due = Vec::new();
+    for known in generations.filter(|known| known.is_followed()) {
+        let Some(location) = &known.location else { continue };
+        let dir = names::directory(location);
+        let is_dir_due = match last {
+            Some((last_dir, was_due)) if last_dir.as_os_str() == dir.as_os_str() => was_due,
+            _ => is_due(dir),
+        };
+        last = Some((dir, is_dir_due));
+        if is_dir_due {
+            due.push(known.saved.number);
+        }
+    }
+    due
 }

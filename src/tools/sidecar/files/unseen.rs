@@ -38,7 +38,7 @@ pub(super) fn find<'a>(
             return false;
         }
         is_long
-            || ends_with_removal(dir, &metadata) && !had_known_file(dir, table, unobserved.start)
+            || (ends_with_removal(dir, &metadata) && !had_known_file(dir, table, unobserved.start))
     })
 }
 

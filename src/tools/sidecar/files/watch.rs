@@ -40,8 +40,8 @@ pub(crate) struct Events {
 
 impl Watcher {
     pub(crate) fn new() -> Self {
-        let (inotify, directories) = (Inotify::init().ok(), BTreeMap::new());
-        Self { inotify, directories, events: vec![0; EVENT_BYTES] }
+        let inotify = Inotify::init().ok();
+        Self { inotify, directories: BTreeMap::new(), events: vec![0; EVENT_BYTES] }
     }
 
     /// Watches these directories and no others. Returns whether a watch was added.
@@ -55,6 +55,7 @@ impl Watcher {
                 let _gone = inotify.watches().remove(descriptor);
             }
         }
+
         let mut has_new = false;
         for path in wanted {
             let is_watched =
@@ -79,7 +80,9 @@ impl Watcher {
             !known.reports_writes && known.descriptor.is_some() && !busy.contains(path.as_path())
         });
         let quiet: Vec<PathBuf> = quiet.map(|(path, _)| path.clone()).collect();
-        quiet.iter().for_each(|path| self.add_watch(path, true));
+        for path in &quiet {
+            self.add_watch(path, true);
+        }
     }
 
     /// Returns whether writes in the directory `path` produce no events.
@@ -91,6 +94,7 @@ impl Watcher {
     pub(crate) fn take_events(&mut self) -> Events {
         let mut changes = Events::default();
         let Some(inotify) = &mut self.inotify else { return changes };
+
         let mut written = Vec::new();
         // An error usually means that there are no events. Periodic scans cover any that are
         // missed.
@@ -112,6 +116,7 @@ impl Watcher {
         if written.is_empty() {
             return changes;
         }
+
         for (path, known) in &self.directories {
             if known.reports_writes
                 && known.descriptor.as_ref().is_some_and(|wd| written.contains(wd))

@@ -57,6 +57,7 @@ impl Checkpoint {
             // owner of the spool directory.
             create_private_directory(&sources.path())?;
             create_private_directory(&directory)?;
+
             let busy = || io::Error::other("another sidecar with this name and spool holds it");
             let lock = SlotLock::acquire(&directory)?.ok_or_else(busy)?;
             if let Some(cursor) = load(sources)? {
@@ -83,7 +84,9 @@ impl Checkpoint {
     /// with the slice's records.
     pub(crate) fn seal(&mut self, cursor: &str, slice: &mut Slice) {
         self.generation += 1;
-        encode(self.generation, cursor).for_each(|position| slice.note(position));
+        for position in encode(self.generation, cursor) {
+            slice.note(position);
+        }
     }
 
     /// Writes the journal cursor in `positions`, which were just committed to the spool, to the
@@ -91,7 +94,9 @@ impl Checkpoint {
     pub(crate) fn commit(&mut self, positions: &[SourcePosition]) {
         let Some((generation, cursor)) = decode(positions) else { return };
         let stored = self.store(generation, &cursor);
-        if let (Err(error), false) = (&stored, self.is_failing) {
+        if let Err(error) = &stored
+            && !self.is_failing
+        {
             service::warn(&format!(
                 "journal: cannot write the checkpoint: {error}; a restart may repeat entries"
             ));
@@ -108,6 +113,7 @@ impl Checkpoint {
         if self.is_durable {
             file.sync_data()?;
         }
+
         fs::rename(&temporary, directory.join(FILE))?;
         if self.is_durable { sync_directory(&directory) } else { Ok(()) }
     }
@@ -125,12 +131,14 @@ fn load(sources: &SourcesDir) -> io::Result<Option<String>> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
         read => read?,
     };
+
     let text = String::from_utf8_lossy(&bytes);
     let (instance, stored) = text.trim_end_matches('\n').split_once(' ').unwrap_or_default();
     let cursor = match InstanceId::parse(instance) {
         Some(instance) => newest(stored, &sources.saved_positions(instance)?.unwrap_or_default()),
         None => None,
     };
+
     if cursor.is_none() {
         service::warn(&format!(
             "journal: checkpoint {} is damaged; reading from the `start` position",
@@ -148,6 +156,8 @@ fn newest(stored: &str, recovered: &[SourcePosition]) -> Option<String> {
         let stored = Some((generation.parse().ok()?, cursor.to_owned()));
         return stored.max(decode(recovered)).map(|(_, cursor)| cursor);
     }
+
+    // The older format.
     let (sequence, number) = stored.split_once(";i=")?;
     let numbers = SourcePosition::of_source(recovered, SourceId::JOURNAL).map(|(_, number)| number);
     let number = numbers.fold(u64::from_str_radix(number, 16).ok()?, u64::max);

@@ -53,6 +53,7 @@ impl Journal {
             )
             .into());
         }
+
         Ok(Policy {
             stream: settings::stream(Some(client), self.topic.as_deref())?,
             attributes: settings::attributes(&self.attributes)?,
@@ -85,20 +86,24 @@ impl Journal {
         let mut given = self.arguments.iter();
         while let Some(argument) = given.next() {
             // journalctl rejects a start time together with a cursor.
-            if cursor.is_empty() || !(argument.starts_with("--since") || argument.starts_with("-S"))
-            {
+            let is_start_time = argument.starts_with("--since") || argument.starts_with("-S");
+            if cursor.is_empty() || !is_start_time {
                 arguments.push(argument.clone());
             } else if argument == "--since" || argument == "-S" {
                 given.next();
             }
         }
+
         // Without --merge, --follow shows only the current boot. It conflicts with these options.
         let boot_options = ["-b", "--boot", "--this-boot", "-k", "--dmesg"];
         if !arguments.iter().any(|one| boot_options.iter().any(|option| one.starts_with(option))) {
             arguments.push("--merge".to_owned());
         }
-        // Not --after-cursor: that skips an entry even if the cursor's own entry is gone.
-        arguments.extend((!cursor.is_empty()).then(|| format!("--cursor={cursor}")));
+        if !cursor.is_empty() {
+            // Not --after-cursor: that skips an entry even if the cursor's own entry is gone.
+            arguments.push(format!("--cursor={cursor}"));
+        }
+
         let fields: Vec<&str> = self.kept_fields().map(|(field, _)| field).collect();
         arguments.push(format!("--output-fields=MESSAGE,PRIORITY,{}", fields.join(",")));
         arguments.extend(["--output=export", "--all", "--quiet"].map(str::to_owned));

@@ -39,6 +39,7 @@ impl Entry {
             if name.is_empty() {
                 return Ok(entry);
             }
+
             let limit = if name == "MESSAGE" { MESSAGE_BYTES_MAX } else { FIELD_BYTES_MAX };
             let mut value = Vec::new();
             if is_binary {
@@ -52,6 +53,7 @@ impl Entry {
                     entry.is_truncated |= input.skip_until(b'\n')? > 1;
                 }
             }
+
             if entry.fields.len() < Attribute::COUNT_MAX {
                 entry.fields.entry(name).or_insert(value);
             }

@@ -1,8 +1,4 @@
 //! The systemd journal, read through `journalctl`, which knows all its formats and locations.
-//!
-//! If the checkpointed entry is gone at a restart, the sidecar warns and counts the gap as one
-//! `unreadable` record. Other entries that journald rate-limits or deletes unread cannot be
-//! counted. A crash can repeat parts of a split message.
 
 mod checkpoint;
 mod config;

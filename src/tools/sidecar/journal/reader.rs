@@ -66,11 +66,9 @@ impl JournalSource {
         let thread = thread::Builder::new()
             .name("logdrive-journal".to_owned())
             .spawn(move || shared.run())?;
-        drop(
-            reader
-                .changed
-                .wait_timeout_while(reader.state.lock(), START_TIMEOUT, |state| !state.has_started),
-        );
+
+        let is_starting = |state: &mut State| !state.has_started;
+        drop(reader.changed.wait_timeout_while(reader.state.lock(), START_TIMEOUT, is_starting));
         Ok(Self { reader, thread: Some(thread) })
     }
 
@@ -88,20 +86,24 @@ impl Drop for JournalSource {
         self.reader.state.lock().is_stopping = true;
         self.reader.changed.notify_all();
         self.reader.kill_child();
-        // A panic has already been printed.
-        let _ = self.thread.take().map(JoinHandle::join);
+        if let Some(thread) = self.thread.take() {
+            // A panic has already been printed.
+            let _ = thread.join();
+        }
     }
 }
 
 impl Reader {
     fn run(&self) {
         loop {
-            let cause = self
-                .follow()
-                .map_or_else(|error| error.to_string(), |()| "journalctl exited".to_owned());
+            let cause = match self.follow() {
+                Ok(()) => "journalctl exited".to_owned(),
+                Err(error) => error.to_string(),
+            };
             if self.state.lock().is_stopping {
                 return;
             }
+
             self.set_problem(Some(format!(
                 "{cause}; retrying every {} s",
                 RESTART_DELAY.as_secs()
@@ -128,6 +130,7 @@ impl Reader {
     fn follow(&self) -> io::Result<()> {
         let Start { cursor: start, mut has_gap } = self.find_start()?;
         self.set_problem(None);
+
         let mut arguments = self.config.arguments(&start);
         arguments.extend(self.config.unit_filters());
         self.journalctl(&arguments, &["--follow", "--lines=all"], |cursor, entry| {
@@ -137,8 +140,10 @@ impl Reader {
             if cursor != start {
                 // The size of a gap is unknown. It counts as one record, when the checkpoint moves
                 // past it, so that restarts do not count it again.
-                let gaps = std::mem::take(&mut has_gap).into();
-                self.source.queue.count_dropped(DropReason::Unreadable, gaps);
+                if has_gap {
+                    has_gap = false;
+                    self.source.queue.count_dropped(DropReason::Unreadable, 1);
+                }
                 self.push(cursor, entry);
             }
             ControlFlow::Continue(())
@@ -153,6 +158,7 @@ impl Reader {
         if let Some(saved) = saved.as_ref().filter(|saved| !saved.is_empty()) {
             return self.locate(saved);
         }
+
         let mut start = String::new();
         self.journalctl(&self.config.arguments(""), &["--lines=1"], |newest, _| {
             if saved.is_none() && !self.config.starts_at_beginning() {
@@ -180,6 +186,7 @@ impl Reader {
             }
             ControlFlow::Continue(())
         })?;
+
         let has_gap = found.is_none();
         if has_gap {
             self.source.warn("gap", format_args!(
@@ -208,6 +215,7 @@ impl Reader {
             fields: &[],
             text: entry.get("MESSAGE").unwrap_or_default(),
         };
+
         let mut records = Records::default();
         self.source.policy.encode(&message, &mut records);
         if entry.is_truncated && records.filtered == 0 {
@@ -215,6 +223,7 @@ impl Reader {
                 "truncated an entry whose message exceeds 16 MiB or whose field exceeds 64 KiB";
             self.source.drop_records(DropReason::TooLarge, 1, cause);
         }
+
         self.source.push(records, InputKind::Journal(cursor.to_owned()));
         self.source.queue.checkpoint.lock().advance(cursor.to_owned());
     }
@@ -232,18 +241,16 @@ impl Reader {
             let last_line =
                 thread::Builder::new().spawn_scoped(scope, || self.relay_stderr(stderr));
             let result = loop {
-                match Entry::read(&mut stdout) {
-                    Ok(entry)
-                        if entry
-                            .text("__CURSOR")
-                            .is_some_and(|cursor| visit(cursor, &entry).is_break()) =>
-                    {
-                        break Ok(());
-                    }
-                    Ok(_) => {}
+                let entry = match Entry::read(&mut stdout) {
+                    Ok(entry) => entry,
                     Err(error) => break Err(error),
+                };
+                let Some(cursor) = entry.text("__CURSOR") else { continue };
+                if visit(cursor, &entry).is_break() {
+                    break Ok(());
                 }
             };
+
             let has_exited =
                 matches!(&result, Err(error) if error.kind() == io::ErrorKind::UnexpectedEof);
             if !has_exited {
@@ -252,16 +259,17 @@ impl Reader {
             let child = self.state.lock().child.take();
             let status = child.ok_or(io::ErrorKind::NotFound)?.wait()?;
             let last_line = last_line?.join().unwrap_or_default();
-            // With --grep, a silent exit code of 1 only means that nothing matched.
-            let is_success = status.success()
-                || status.code() == Some(1) && last_line.is_empty() && self.config.greps();
-            match (has_exited, is_success) {
-                (false, _) => result,
-                (true, true) => Ok(()),
-                (true, false) => {
-                    Err(io::Error::other(format!("journalctl failed ({status}): {last_line}")))
-                }
+            if !has_exited {
+                return result;
             }
+
+            // With --grep, a silent exit code of 1 only means that nothing matched.
+            let has_no_match =
+                status.code() == Some(1) && last_line.is_empty() && self.config.greps();
+            if status.success() || has_no_match {
+                return Ok(());
+            }
+            Err(io::Error::other(format!("journalctl failed ({status}): {last_line}")))
         })
     }
 
@@ -270,6 +278,7 @@ impl Reader {
         if state.is_stopping {
             return Err(io::ErrorKind::Interrupted.into());
         }
+
         // Its own process group keeps Ctrl-C from looking like a failure of journalctl.
         command.process_group(0).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
         let child = command
@@ -280,13 +289,16 @@ impl Reader {
     }
 
     fn kill_child(&self) {
-        // Fails only if it has already exited.
-        let _ = self.state.lock().child.as_mut().map(Child::kill);
+        if let Some(child) = &mut self.state.lock().child {
+            // Fails only if it has already exited.
+            let _ = child.kill();
+        }
     }
 
     /// Logs the diagnostics of `journalctl` and returns the last line.
     fn relay_stderr(&self, stderr: ChildStderr) -> String {
-        let (mut stderr, mut last) = (BufReader::new(stderr), String::new());
+        let mut stderr = BufReader::new(stderr);
+        let mut last = String::new();
         loop {
             let mut line = Vec::new();
             let Ok(1..) = (&mut stderr).take(STDERR_LINE_BYTES_MAX).read_until(b'\n', &mut line)

@@ -145,6 +145,7 @@ impl ApiServer {
             .header(ACCEPT, format!("application/json;as={kind};g=meta.k8s.io;v=v1"))
             .header(USER_AGENT, concat!("logdrive/", env!("CARGO_PKG_VERSION")))
             .body(String::new())?;
+
         let connector = self.connector()?;
         let socket = timeout(CONNECT_TIMEOUT, TcpStream::connect(self.address())).await??;
         let stream =
@@ -152,6 +153,7 @@ impl ApiServer {
         let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await?;
         let mut task = JoinSet::new();
         task.spawn(connection);
+
         let response = timeout(RESPONSE_TIMEOUT, sender.send_request(request)).await??;
         if response.status() != StatusCode::OK {
             let header = response.headers().get(RETRY_AFTER);

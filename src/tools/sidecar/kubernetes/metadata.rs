@@ -136,6 +136,7 @@ impl PodMetadata {
         let mut metadata = Self::of_node(config.node());
         metadata.is_excluded =
             pod.annotations.get(EXCLUDE).is_some_and(|value| value.eq_ignore_ascii_case("true"));
+
         if let Some(Owner { kind, name, .. }) = pod.owner() {
             metadata.is_running_service = matches!(kind.as_str(), "ReplicaSet" | "StatefulSet")
                 && pod.deletion_timestamp.is_none();

@@ -40,6 +40,7 @@ impl PodWatcher {
             .thread_name("logdrive-pods")
             .enable_all()
             .build()?;
+
         let task = Task {
             server,
             config: config.clone(),
@@ -94,12 +95,14 @@ impl Task {
                 if let Err(error) = result {
                     self.fail(&error);
                 }
+
                 if clock.moment().since(started_at) >= BACKOFF_MAX {
                     backoff = Duration::ZERO;
                 }
                 backoff = (2 * backoff).clamp(PAUSE_MIN, BACKOFF_MAX);
                 sleep(backoff.mul_f64(fastrand::Rng::with_seed(clock.wall_nanos()).f64())).await;
             };
+
             tokio::select! {
                 biased;
                 () = attempt => {}
@@ -140,6 +143,7 @@ impl Task {
         }
         self.cache.set_watching(true);
         self.failure = None;
+
         while let Ok(event) = timeout(IDLE_TIMEOUT, response.next_event()).await {
             let Some(event) = event? else { break };
             self.apply(event)?;
@@ -177,10 +181,12 @@ impl Task {
         } else if !matches!(error, ApiError::Io(_) | ApiError::Http(_) | ApiError::Timeout(_)) {
             self.needs_list = true;
         }
+
         // Resource versions expire in normal operation.
         if matches!(error, ApiError::Status { code: StatusCode::GONE, .. }) {
             return;
         }
+
         self.cache.set_watching(false);
         let cause = error.to_string();
         if self.failure.as_ref() != Some(&cause) {

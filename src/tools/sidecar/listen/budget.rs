@@ -49,7 +49,9 @@ impl Reservation<'_> {
         tokio::select! {
             biased;
             Ok(mut more) = self.budget.bytes.acquire_many(bytes) => {
-                self.bytes.take().into_iter().for_each(|held| more.merge(held));
+                if let Some(held) = self.bytes.take() {
+                    more.merge(held);
+                }
                 self.bytes = Some(more);
             }
             overdraft = self.budget.overdraft.acquire() => self.overdraft = overdraft.ok(),

@@ -117,10 +117,19 @@ impl Listen {
             (Protocol::Otlp, _) => "HTTP, gRPC",
             (Protocol::Http, _) => "HTTP",
         }];
-        features.extend(self.proxy_protocol.then_some("PROXY protocol"));
-        features.extend(has_tls.then_some("TLS"));
-        features.extend(self.tls_client_ca.as_ref().map(|_| "client certificate required"));
-        features.extend(self.token_file.as_ref().map(|_| "token required"));
+
+        if self.proxy_protocol {
+            features.push("PROXY protocol");
+        }
+        if has_tls {
+            features.push("TLS");
+        }
+        if self.tls_client_ca.is_some() {
+            features.push("client certificate required");
+        }
+        if self.token_file.is_some() {
+            features.push("token required");
+        }
         format!("{} ({})", self.name(), features.join(", "))
     }
 
@@ -130,33 +139,44 @@ impl Listen {
         client: &Client,
         limits: RecordLimits,
     ) -> Result<(), Box<dyn Error>> {
-        let is_unix = matches!(self.address()?, Address::Unix { .. });
-        let (is_syslog, has_tls) =
-            (self.protocol == Protocol::Syslog, self.tls_certificate.is_some());
-        let conflicts = [
-            (has_tls != self.tls_key.is_some(), "set both `tls_certificate` and `tls_key`"),
-            (
-                !has_tls && self.tls_client_ca.is_some(),
-                "`tls_client_ca` requires `tls_certificate`",
-            ),
-            (has_tls && is_unix, "a Unix socket cannot use TLS; restrict it with `socket_mode`"),
-            (is_syslog && self.token_file.is_some(), "syslog has no tokens; use `tls_client_ca`"),
-            (!is_syslog && self.raw, "`raw` applies only to [[syslog]]"),
-            (
-                !is_syslog && (self.timestamp.is_some() || self.timezone.is_some()),
-                "`timestamp` and `timezone` apply only to [[syslog]]",
-            ),
-            (
-                self.proxy_protocol && (!is_syslog || is_unix),
-                "`proxy_protocol` applies only to [[syslog]] on IP:PORT",
-            ),
-            (!is_unix && self.socket_mode.is_some(), "`socket_mode` applies only to unix:PATH"),
-        ];
-        if let Some((_, message)) = conflicts.into_iter().find(|(applies, _)| *applies) {
-            return Err(message.into());
-        }
+        self.check_conflicts()?;
         self.zone()?;
-        self.policy(client, limits).map(drop)
+        self.policy(client, limits)?;
+        Ok(())
+    }
+
+    /// Checks the address, and that the other keys suit it and each other.
+    fn check_conflicts(&self) -> Result<(), &'static str> {
+        let is_unix = matches!(self.address()?, Address::Unix { .. });
+        let is_syslog = self.protocol == Protocol::Syslog;
+        let has_tls = self.tls_certificate.is_some();
+
+        if has_tls != self.tls_key.is_some() {
+            return Err("set both `tls_certificate` and `tls_key`");
+        }
+        if !has_tls && self.tls_client_ca.is_some() {
+            return Err("`tls_client_ca` requires `tls_certificate`");
+        }
+        if has_tls && is_unix {
+            return Err("a Unix socket cannot use TLS; restrict it with `socket_mode`");
+        }
+        if is_syslog && self.token_file.is_some() {
+            return Err("syslog has no tokens; use `tls_client_ca`");
+        }
+
+        if !is_syslog && self.raw {
+            return Err("`raw` applies only to [[syslog]]");
+        }
+        if !is_syslog && (self.timestamp.is_some() || self.timezone.is_some()) {
+            return Err("`timestamp` and `timezone` apply only to [[syslog]]");
+        }
+        if self.proxy_protocol && (!is_syslog || is_unix) {
+            return Err("`proxy_protocol` applies only to [[syslog]] on IP:PORT");
+        }
+        if !is_unix && self.socket_mode.is_some() {
+            return Err("`socket_mode` applies only to unix:PATH");
+        }
+        Ok(())
     }
 
     /// Validates the certificate and token files.

@@ -50,6 +50,7 @@ impl Listener {
         if config.ack == Acknowledge::Delivered && config.protocol != Protocol::Syslog {
             context.queue.numbers.lock().enable();
         }
+
         Ok(Self {
             source: Source::new(config.name(), policy, context.queue.clone()),
             credentials: Mutex::new(config.credentials()?),
@@ -98,6 +99,7 @@ impl Listener {
         if self.config.ack != Acknowledge::Delivered {
             return Some(0);
         }
+
         let numbers: Vec<u64> = {
             let known = self.context.queue.numbers.lock();
             positions.map(|position| known.get(position)).collect::<Option<_>>()?
@@ -123,6 +125,7 @@ impl Listener {
         let Some(acceptor) = self.credentials.lock().tls.clone() else {
             return Some(Box::new(socket));
         };
+
         match timeout(HANDSHAKE_TIMEOUT, acceptor.accept(socket)).await {
             Ok(Ok(stream)) => return Some(Box::new(stream)),
             Ok(Err(error)) if error.kind() == io::ErrorKind::InvalidData => {

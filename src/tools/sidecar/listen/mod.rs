@@ -1,47 +1,7 @@
 //! Network sources: HTTP, OTLP and syslog. The listeners of one destination share a thread.
 //!
-//! An acknowledgement means that the records are spooled, which takes about 20 ms unless you set
-//! `linger`. With `ack = "delivered"` it also waits for the destination. Records that the
-//! destination rejects become dead letters and must not be retried: OTLP clients get a partial
-//! success, and other HTTP clients 422. Syslog and RELP have no such response and acknowledge them.
-//! After 30 seconds an HTTP request gets 503, but its records stay queued, so a retry duplicates
-//! them.
-//!
-//! Drops, including the kernel's UDP drops, appear in the log, `top` and `records_dropped_total`.
-//! `logdrive verify` lists them as lost under a separate instance ID. A lost file counts as one
-//! `unreadable` record.
-//!
-//! Syslog over TCP is acknowledged by a clean close after the sender's, and otherwise reset.
-//!
-//! # Limits
-//!
-//! * Message:
-//!   * Value: `record.bytes_max`.
-//!   * Beyond it: Split into records numbered by `part`.
-//! * Attributes of a record:
-//!   * Value: 1,024, fitting one batch.
-//!   * Beyond it: Dropped; OTLP reports a partial success.
-//! * Request:
-//!   * Value: 4 MiB decompressed, 100,000 records, 24 MiB with attributes copied to each record.
-//!   * Beyond it: 413.
-//! * Nesting of an OTLP value:
-//!   * Value: 50 levels.
-//!   * Beyond it: The request may get 400.
-//! * Upload time:
-//!   * Value: 30 s.
-//!   * Beyond it: 408.
-//! * Uploads in progress, per destination:
-//!   * Value: 8 MiB.
-//!   * Beyond it: Served in turn, or 503.
-//! * Incomplete syslog messages, per destination:
-//!   * Value: 16 MiB.
-//!   * Beyond it: Split into parts.
-//! * `connections_max`, per listener:
-//!   * Value: 8,192 for plain syslog, else 1,024.
-//!   * Beyond it: Closed.
-//! * Journal message; other field:
-//!   * Value: 16 MiB; 64 KiB.
-//!   * Beyond it: Truncated and counted as dropped.
+//! An acknowledgement means that the records are spooled. With `ack = "delivered"`, it also waits
+//! for the destination. The limits and responses are listed in `docs/sidecar-reference.md`.
 
 mod budget;
 mod config;
@@ -111,7 +71,9 @@ impl ListenerContext {
             if *delivered >= number {
                 return;
             }
-            let (client, committed) = (self.client.clone(), self.queue.committed());
+
+            let client = self.client.clone();
+            let committed = self.queue.committed();
             tokio::task::spawn_blocking(move || {
                 if client.flush(FLUSH_TIMEOUT).is_ok() {
                     *delivered = committed;
@@ -160,6 +122,7 @@ impl Listeners {
                 listener.reload_credentials();
                 continue;
             }
+
             let runtime = match &mut self.runtime {
                 Some(runtime) => runtime,
                 none => none.insert(
@@ -170,6 +133,7 @@ impl Listeners {
                         .build()?,
                 ),
             };
+
             let _context = runtime.enter();
             let listener = Arc::new(Listener::new(config.clone(), self.context.clone())?);
             self.running.push((listener.clone(), Server::new(listener).start()));
@@ -197,7 +161,10 @@ impl Listeners {
         let Some(runtime) = &self.runtime else { return };
         let stopped: Vec<_> =
             self.running.extract_if(.., |(one, _)| !kept.contains(&one.config)).collect();
-        stopped.iter().for_each(|(listener, _)| listener.stop());
+        // All are told first, so that their grace periods overlap.
+        for (listener, _) in &stopped {
+            listener.stop();
+        }
         for (_, task) in stopped {
             // A panic has already been printed.
             let _ = runtime.block_on(task);

@@ -64,16 +64,18 @@ impl Server {
     }
 
     fn bind(&self) -> Option<Registered> {
-        let sockets = self.register();
-        self.listener.source.set_problem(
-            sockets
-                .as_ref()
-                .err()
-                .map(|error| format!("cannot listen: {}", address::explain(error))),
-        );
-        sockets
-            .ok()
-            .inspect(|_| service::info(&format!("accepting {}", self.listener.config.describe())))
+        match self.register() {
+            Ok(sockets) => {
+                self.listener.source.set_problem(None);
+                service::info(&format!("accepting {}", self.listener.config.describe()));
+                Some(sockets)
+            }
+            Err(error) => {
+                let problem = format!("cannot listen: {}", address::explain(&error));
+                self.listener.source.set_problem(Some(problem));
+                None
+            }
+        }
     }
 
     async fn run(self, registered: Registered) {
@@ -96,11 +98,13 @@ impl Server {
             }
             sleep(SHUTDOWN_GRACE).await;
         };
+
         tokio::select! {
             biased;
             () = deadline => {}
             _ = async { tokio::join!(streams, datagrams) } => {}
         }
+
         if !connections.is_empty() {
             let count = connections.len();
             self.listener.source.warn(
@@ -149,10 +153,12 @@ async fn serve(listener: Arc<Listener>, mut socket: TcpStream, peer: SocketAddr)
             None => return,
         }
     }
+
     let Some(mut stream) = Box::pin(listener.handshake(&mut socket, peer)).await else { return };
     if listener.config.protocol != Protocol::Syslog {
         return Box::pin(http::serve(&mut *stream, peer, &listener)).await;
     }
+
     let is_confirmed = syslog::serve(&mut *stream, peer, &listener).await;
     drop(stream);
     if is_confirmed {

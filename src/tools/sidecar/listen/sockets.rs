@@ -36,6 +36,7 @@ impl SocketPool {
         if let Some(left) = all.iter().filter(is_free).find(|sockets| sockets.suit(config)) {
             return Ok(Arc::clone(left));
         }
+
         let sockets = Arc::new(Sockets::bind(config)?);
         all.push(Arc::clone(&sockets));
         Ok(sockets)
@@ -73,6 +74,7 @@ impl Sockets {
             }
             Address::Network(address) => address,
         };
+
         let tcp = Socket::new(Domain::for_address(address), Type::STREAM, None)?;
         tcp.set_nonblocking(true)?;
         tcp.set_reuse_address(true)?;
@@ -84,6 +86,7 @@ impl Sockets {
         if config.protocol == Protocol::Syslog {
             tcp.set_linger(Some(Duration::ZERO))?;
         }
+
         tcp.bind(&address.into())?;
         if has_udp(config) {
             let udp = UdpSocket::bind(address)?;
@@ -91,6 +94,7 @@ impl Sockets {
             udp.set_nonblocking(true)?;
             sockets.udp = Some(udp);
         }
+
         tcp.listen(ACCEPT_BACKLOG)?;
         sockets.tcp = Some(tcp.into());
         Ok(sockets)
@@ -134,6 +138,7 @@ fn bind_unix(path: &Path, mode: u32) -> io::Result<UnixDatagram> {
             fs::remove_file(path)?;
         }
     }
+
     let socket = UnixDatagram::bind(path)?;
     fs::set_permissions(path, fs::Permissions::from_mode(mode))?;
     socket.set_nonblocking(true)?;

@@ -3,34 +3,7 @@
 //! A wrong event time is worse than the read time: it selects the daily index, and stores refuse
 //! entries that are far ahead or behind. Instants are nanoseconds since the Unix epoch.
 //!
-//! A record gets the time in its text only if that time is unambiguous. Otherwise it gets the
-//! container runtime's time or the time at which it was read, and is counted in
-//! `files_unparsed_records_total`. A JSON line without a time field is counted only if you set a
-//! time option. A time field that is not used stays an attribute.
-//!
-//! `auto` reads ISO 8601, access log, syslog, RFC 2822, `date`, glog, httpd, Tomcat, PHP, Java and
-//! Redis timestamps before the first word of the message, and Unix times in JSON. Other positions
-//! and ambiguous dates need a format, such as `'%d/%m/%Y %H:%M:%S%.f'` (`%.f` is the fraction of a
-//! second). A format matches at the start of any word, or after `name:`, in the first 160 bytes.
-//! `%f` is the digits of a fraction, however many, and `%s` a Unix time of ten digits.
-//!
-//! * A timestamp with `Z`, `UTC`, `GMT`, an offset or an IANA name is read in that zone, even if
-//!   the format omits it.
-//! * A timestamp with an offset that could be a number of the message, as in `-10 credits` or
-//!   `,123-11-INFO` is read only if `timezone` has that offset at that time.
-//! * A timestamp with an abbreviation, such as `CET` is read only if `timezone` uses it at that
-//!   time, because abbreviations are not unique.
-//! * A timestamp with no zone is read in `timezone`, unless that puts it over 10 minutes ahead or
-//!   in the hour that summer time skips.
-//! * A timestamp with no year is read in the latest year that is not in the future.
-//!
-//! A time in the hour that repeats at the end of summer time is resolved from the previous record,
-//! or else from the following ones or the read time. Zone names come from the system's database, or
-//! else a bundled one.
-//!
-//! Read times increase strictly, by at least a nanosecond, unless the clock is set back by over a
-//! second. Outputs that carry milliseconds need `timestamps=ns` to show that. OTLP always has
-//! nanoseconds.
+//! The formats and the rules for zones are in `docs/sidecar-reference.md`.
 
 mod lex;
 mod raw;
@@ -91,13 +64,14 @@ impl ParsedTime {
                     _ if second > now.saturating_add(SKEW_MAX) => false,
                     Some(PreviousTime { time, read_at }) => {
                         let is_live = time.abs_diff(read_at) <= SKEW_MAX;
-                        goes_back(time, first) || is_live && is_recent
+                        goes_back(time, first) || (is_live && is_recent)
                     }
                     None => is_second_occurrence(first, following).or(is_recent.then_some(true))?,
                 };
                 if is_second { second } else { first }
             }
         };
+
         *previous = Some(PreviousTime { time, read_at: now });
         Some(time)
     }

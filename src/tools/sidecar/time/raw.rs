@@ -39,6 +39,7 @@ impl<'a> RawTimestamp<'a> {
         if !matches!([date[4], date[7]], [b'-' | b'/', b'-' | b'/']) {
             return None;
         }
+
         let rest = if let [b'T', rest @ ..] = rest { rest } else { after_spaces(rest)? };
         let year = number(&date[..4])? as i16;
         Self::on(Some(year), pair(&date[5..7])?, pair(&date[8..])?, rest)
@@ -50,6 +51,7 @@ impl<'a> RawTimestamp<'a> {
             [b'-' | b'/' | b':', rest @ ..] => Some(rest),
             _ => after_spaces(text),
         };
+
         let (day, rest) = short_number(text)?;
         let (month, rest) = month(separated(rest)?)?;
         let (year, rest) = year(separated(rest)?)?;
@@ -65,12 +67,14 @@ impl<'a> RawTimestamp<'a> {
             let rest = rest.strip_prefix(b",").unwrap_or(rest);
             return Self::on(Some(year), month, day, after_spaces(rest)?);
         }
+
         let (mut written, mut rest) = Self::on(None, month, day, rest)?;
         // The range distinguishes a year from most process IDs.
         if let Some((year @ 1970..2100, after)) = after_spaces(rest).and_then(year)
             && ends_word(after)
         {
-            (written.year, rest) = (Some(year), after);
+            written.year = Some(year);
+            rest = after;
             if written.zone == ZoneSuffix::None {
                 (written.zone, rest) = ZoneSuffix::parse(rest);
             }
@@ -95,8 +99,10 @@ impl<'a> RawTimestamp<'a> {
         let (time @ [b':', _, _, b':', _, _], rest) = rest.split_first_chunk()? else {
             return None;
         };
-        let (minute, second, (nanos, rest)) =
-            (pair(&time[1..3])?, pair(&time[4..])?, fraction(rest));
+        let minute = pair(&time[1..3])?;
+        let second = pair(&time[4..])?;
+        let (nanos, rest) = fraction(rest);
+
         let mut written =
             Self { year, month, day, hour, minute, second, nanos, zone: ZoneSuffix::None };
         let rest = written.take_suffix(rest);
@@ -117,6 +123,7 @@ impl<'a> RawTimestamp<'a> {
         }
     }
 
+    // Out of line, because `take_suffix` is always inlined.
     #[inline(never)]
     fn take_other_suffix(&mut self, mut text: &'a [u8]) -> &'a [u8] {
         if let [half @ (b'A' | b'P' | b'a' | b'p'), b'M' | b'm', rest @ ..] = skip_spaces(text)

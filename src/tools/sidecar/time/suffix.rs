@@ -73,6 +73,7 @@ impl<'a> ZoneSuffix<'a> {
         let (word, rest) =
             text.split_at(text.iter().take_while(|it| it.is_ascii_alphabetic()).count());
         let find = |names: &[&'static str]| names.iter().copied().find(|it| it.as_bytes() == word);
+
         match (word, rest) {
             (b"UTC" | b"GMT" | b"UT" | b"Z" | b"utc" | b"gmt", _) => {
                 let offset = Self::offset(rest, 1).or_else(|| Self::offset(skip_spaces(rest), 4));
@@ -111,6 +112,7 @@ impl<'a> ZoneSuffix<'a> {
             [b'-', rest @ ..] | [0xe2, 0x88, 0x92, rest @ ..] => (-1, rest),
             _ => return None,
         };
+
         let (digits, rest) = split_digits(rest);
         let (hours, minutes, rest) = match (digits.len(), rest) {
             (1 | 2, [b':', tens @ b'0'..=b'9', ones @ b'0'..=b'9', rest @ ..]) => {
@@ -118,14 +120,19 @@ impl<'a> ZoneSuffix<'a> {
             }
             (length @ 1..=4, _) if length >= digits_min && length != 3 => {
                 let (hours, minutes) = digits.split_at(length.min(2));
-                let (hours, minutes) = (number(hours)?, number(minutes)?);
+                let hours = number(hours)?;
+                let minutes = number(minutes)?;
                 let is_offset = hours <= 14 && minutes.is_multiple_of(15) && minutes < 60;
                 let is_quantity =
                     matches!(rest, [b'.', b'0'..=b'9', ..] | [b'%' | b'a'..=b'z', ..]);
-                (is_offset && !is_quantity).then_some((hours, minutes, rest))?
+                if !is_offset || is_quantity {
+                    return None;
+                }
+                (hours, minutes, rest)
             }
             _ => return None,
         };
+
         let offset = Offset::from_seconds(sign * (hours * 3600 + minutes * 60) as i32).ok();
         let offset = offset.filter(|_| hours < 24 && minutes < 60);
         Some((offset.map_or(Self::Unknown, Self::Offset), rest))
@@ -144,14 +151,17 @@ fn may_be_number(text: &[u8], rest: &[u8]) -> bool {
         skip_spaces(written),
         [b'+' | b'-', b'1', _] | [b'+' | b'-', b'1', _, b'0'..=b'9', _]
     );
+    if !is_plain {
+        return false;
+    }
+
     match (written, rest) {
-        _ if !is_plain => false,
         ([b'+', ..], _) | (_, [] | [b'"', ..]) => false,
         // In `10:00:00,123-11-INFO`, the dash separates a line number.
         ([b'-', ..], _) => true,
         (_, [b']' | b')' | b'\t' | b'|', ..] | [b' ', b'[' | b'|', ..]) => false,
         // PostgreSQL's `csvlog` and its prefix with colons.
-        (_, [b',' | b':', next, ..]) => *next == b' ' || rest[0] == b',' && next.is_ascii_digit(),
+        (_, [b',' | b':', next, ..]) => *next == b' ' || (rest[0] == b',' && next.is_ascii_digit()),
         (_, [b' ', next @ ..]) => {
             let word = next.split(|byte| matches!(byte, b' ' | b':' | b']')).next().unwrap_or(next);
             let is_year = matches!(word, [b'2', b'0', b'0'..=b'9', b'0'..=b'9']);
@@ -167,12 +177,17 @@ fn may_be_number(text: &[u8], rest: &[u8]) -> bool {
 /// Splits an optional fraction off `text`, in billionths. A colon may precede milliseconds.
 #[inline]
 pub(crate) fn fraction(text: &[u8]) -> (i32, &[u8]) {
-    let [mark @ (b'.' | b',' | b':'), rest @ ..] = text else { return (0, text) };
-    let (mut nanos, mut unit, mut rest) = (0, 1_000_000_000, rest);
+    let [mark @ (b'.' | b',' | b':'), digits @ ..] = text else { return (0, text) };
+
+    let mut nanos = 0_u32;
+    let mut unit = 1_000_000_000;
+    let mut rest = digits;
     while let [digit @ b'0'..=b'9', after @ ..] = rest {
         unit /= 10_u32;
-        (nanos, rest) = (nanos + u32::from(digit - b'0') * unit, after);
+        nanos += u32::from(digit - b'0') * unit;
+        rest = after;
     }
+
     match (mark, text.len() - rest.len() - 1) {
         (b':', 3) | (b'.' | b',', 1..) => (nanos.cast_signed(), rest),
         _ => (0, text),

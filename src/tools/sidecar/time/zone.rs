@@ -21,6 +21,7 @@ impl Zone {
         let Some(name) = name.filter(|name| !name.eq_ignore_ascii_case("local")) else {
             return Ok(Self(zone::local()));
         };
+
         let offset = || {
             let parsed = strtime::parse("%:z", name).or_else(|_| strtime::parse("%z", name));
             parsed.ok()?.offset().map(TimeZone::fixed)
@@ -44,18 +45,23 @@ impl Zone {
             Some(year) => written.in_year(year)?,
             None => latest(written, now)?,
         };
+
         let reading = match written.zone {
             ZoneSuffix::Offset(offset) => ParsedTime::Explicit(instant(time, offset)?),
             ZoneSuffix::Number(offset) => {
                 let nanos = instant(time, offset)?;
                 let at = Timestamp::from_second((nanos / SECOND).cast_signed()).ok()?;
-                (self.0.to_offset(at) == offset).then_some(ParsedTime::Explicit(nanos))?
+                if self.0.to_offset(at) != offset {
+                    return None;
+                }
+                ParsedTime::Explicit(nanos)
             }
             ZoneSuffix::None => local(&self.0, time)?,
             ZoneSuffix::Name(name) => named(name, time)?,
             ZoneSuffix::Abbreviation(name) => self.abbreviated(time, name)?,
             ZoneSuffix::Unknown => return None,
         };
+
         match reading {
             ParsedTime::Local(time) | ParsedTime::Repeated { first: time, .. } => {
                 (time.saturating_sub(now) <= SKEW_MAX).then_some(reading)
@@ -66,12 +72,14 @@ impl Zone {
 
     /// Resolves an abbreviation only if the configured zone uses it, because abbreviations are not
     /// unique: `IST` is Indian, Irish and Israeli time.
+    // Out of line, because `read` is always inlined.
     #[inline(never)]
     fn abbreviated(&self, time: DateTime, name: &str) -> Option<ParsedTime> {
         let is_named = |nanos: u64| {
             Timestamp::from_second((nanos / SECOND).cast_signed())
                 .is_ok_and(|at| self.0.to_offset_info(at).abbreviation() == name)
         };
+
         match local(&self.0, time)? {
             ParsedTime::Explicit(time) | ParsedTime::Local(time) => {
                 is_named(time).then_some(ParsedTime::Explicit(time))
@@ -88,6 +96,7 @@ impl Zone {
 
 /// Completes a timestamp that has no year. It picks the latest year in which the date is not after
 /// tomorrow in UTC, which allows for any time zone.
+// Out of line, because `Zone::read` is always inlined.
 #[inline(never)]
 fn latest(written: &RawTimestamp<'_>, now: u64) -> Option<DateTime> {
     let tomorrow = Timestamp::from_second((now.saturating_add(DAY) / SECOND).cast_signed()).ok()?;
@@ -96,6 +105,7 @@ fn latest(written: &RawTimestamp<'_>, now: u64) -> Option<DateTime> {
     this_year.or_else(|| written.in_year(tomorrow.year() - 1))
 }
 
+// Out of line, because `Zone::read` is always inlined.
 #[inline(never)]
 fn named(name: &str, time: DateTime) -> Option<ParsedTime> {
     match local(&TimeZone::get(name).ok()?, time)? {

@@ -22,6 +22,7 @@ pub(super) struct AccessLog<'a> {
 }
 
 impl<'a> AccessLog<'a> {
+    // Out of line, because the callers' usual paths do not need it.
     #[inline(never)]
     pub(super) fn of(line: &'a [u8]) -> Option<Self> {
         let (open, time) = memchr_iter(b'"', line).find_map(|quote| {
@@ -30,18 +31,24 @@ impl<'a> AccessLog<'a> {
             let open = from + memrchr(b'[', &header[from..])?;
             Some((open, RawTimestamp::parse(&header[open + 1..])?.0))
         })?;
+
         // After a quote or an equals sign, it is the value of a field.
         let names = &line[..memchr2(b'"', b'=', &line[..open]).unwrap_or(open)];
-        let mut dashes = memchr_iter(b' ', names).filter(|at| names[*at..].starts_with(b" - "));
-        let mut last = None;
-        let after_address = dashes.find(|at| {
-            last = Some(*at);
-            let host = names[..*at].rsplit(|byte| *byte == b' ').next().unwrap_or_default();
+        let mut last_dash = None;
+        for dash in memchr_iter(b' ', names).filter(|at| names[*at..].starts_with(b" - ")) {
+            let host = names[..dash].rsplit(|byte| *byte == b' ').next().unwrap_or_default();
             // On a Unix socket, the host is empty, a dash or `unix:`.
-            *at == 0 || matches!(host, b"-" | b"unix:") || is_address(host)
-        });
+            if dash == 0 || matches!(host, b"-" | b"unix:") || is_address(host) {
+                return Some(Self { user: dash + 2..open, has_address: true, time });
+            }
+            last_dash = Some(dash);
+        }
+
+        // Without an address, only a time such as `[23/Dec/2026` shows that this is an access log.
         let is_usual_time = line.get(open + 3) == Some(&b'/');
-        let dash = after_address.or(last.filter(|_| is_usual_time))?;
-        Some(Self { user: dash + 2..open, has_address: after_address.is_some(), time })
+        if !is_usual_time {
+            return None;
+        }
+        Some(Self { user: last_dash? + 2..open, has_address: false, time })
     }
 }

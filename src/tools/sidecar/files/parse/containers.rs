@@ -56,8 +56,12 @@ impl Joined {
     /// Returns the members of the `attrs` object that Docker added to the record's first entry, if
     /// any. `input` must be the bytes that were passed to `Joiner::join`.
     pub(crate) fn labels<'a>(&self, input: &'a [u8]) -> Option<Members<'a>> {
-        let entry = self.envelope.has_labels.then(|| &input[self.span.clone()])?;
-        Members::of(Members::of(entry)?.find(|(name, _)| *name == b"attrs")?.1.raw())
+        if !self.envelope.has_labels {
+            return None;
+        }
+        let entry = &input[self.span.clone()];
+        let (_, attrs) = Members::of(entry)?.find(|(name, _)| *name == b"attrs")?;
+        Members::of(attrs.raw())
     }
 }
 
@@ -80,9 +84,11 @@ impl Joiner {
     pub(crate) fn recognizes(&mut self, input: &[u8], is_expected: impl Fn() -> bool) -> bool {
         let mut start = 0;
         let mut entries = memchr_iter(b'\n', input).map(|end| {
-            let entry = &input[std::mem::replace(&mut start, end + 1)..end];
+            let entry = &input[start..end];
+            start = end + 1;
             parse_entry(entry, &mut self.line).is_some()
         });
+
         let mut sample = entries.by_ref().take(SAMPLE_LINES);
         match sample.position(|is_entry| is_entry) {
             Some(first) => first < 2 || sample.all(|is_entry| is_entry) || is_expected(),
@@ -102,15 +108,22 @@ impl Joiner {
         is_last: bool,
     ) {
         self.records.clear();
-        self.texts.iter_mut().for_each(Vec::clear);
+        for text in &mut self.texts {
+            text.clear();
+        }
+
         let unterminated = (is_last && !input.ends_with(b"\n")).then_some(input.len());
-        let (mut start, mut latest) = (0, [None::<usize>; 2]);
+        // For each stream, the index of its last record.
+        let mut latest = [None::<usize>; 2];
+        let mut start = 0;
         for end in memchr_iter(b'\n', input).map(|at| at + 1).chain(unterminated) {
-            let span = std::mem::replace(&mut start, end)..end;
+            let span = start..end;
+            start = end;
             let entry = &input[span.clone()];
             let entry = entry.strip_suffix(b"\n").unwrap_or(entry);
             let (envelope, line) =
                 parse_entry(entry, &mut self.line).unwrap_or((Envelope::default(), entry));
+
             let text = &mut self.texts[envelope.stream];
             if let Some(last) = latest[envelope.stream].map(|index| &mut self.records[index]) {
                 let was_partial = last.envelope.is_partial;
@@ -122,9 +135,12 @@ impl Joiner {
                         line,
                     )
                 {
-                    text.extend((!was_partial).then_some(b'\n'));
+                    if !was_partial {
+                        text.push(b'\n');
+                    }
                     text.extend_from_slice(line);
-                    (last.text.end, last.span.end) = (text.len(), end);
+                    last.text.end = text.len();
+                    last.span.end = end;
                     last.envelope.is_partial = envelope.is_partial;
                     last.is_open =
                         envelope.is_partial || last.continuation != Continuation::Nothing;
@@ -132,6 +148,7 @@ impl Joiner {
                 }
                 last.is_open = false;
             }
+
             latest[envelope.stream] = Some(self.records.len());
             text.extend_from_slice(line);
             let text = text.len() - line.len()..text.len();
@@ -158,7 +175,8 @@ impl Joiner {
     /// input offset after it. They must be complete, and no later record may start before that
     /// offset, because it becomes the checkpoint. Returns `None` if there is no such sequence yet.
     pub(crate) fn run(&self, first: usize) -> Option<(&[Joined], usize)> {
-        let (records, mut end) = (&self.records[first..], 0);
+        let records = &self.records[first..];
+        let mut end = 0;
         for (index, record) in records.iter().take_while(|record| !record.is_open).enumerate() {
             end = record.span.end.max(end);
             if records.get(index + 1).is_none_or(|next| next.span.start >= end) {
@@ -183,9 +201,10 @@ pub(crate) fn parse_entry<'a>(
 ) -> Option<(Envelope, &'a [u8])> {
     // A power failure may leave NULs before the next entry.
     let entry = &entry[entry.iter().position(|byte| *byte != 0)?..];
-    let (envelope, text) = match entry.starts_with(DOCKER_START) {
-        true => parse_docker(entry, scratch)?,
-        false => parse_cri(entry)?,
+    let (envelope, text) = if entry.starts_with(DOCKER_START) {
+        parse_docker(entry, scratch)?
+    } else {
+        parse_cri(entry)?
     };
     let text = if envelope.is_partial { text } else { without_line_ending(text) };
     Some((envelope, text))
@@ -200,14 +219,17 @@ fn parse_cri(entry: &[u8]) -> Option<(Envelope, &[u8])> {
     if entry.get(10) != Some(&b'T') {
         return None;
     }
+
     let mut fields = entry.splitn(4, |byte| *byte == b' ');
-    let (time, stream) = (fields.next()?, stream_index(fields.next()?)?);
+    let time = fields.next()?;
+    let stream = stream_index(fields.next()?)?;
     // Further tags may follow after colons.
     let is_partial = match fields.next()?.split(|byte| *byte == b':').next()? {
         b"P" => true,
         b"F" => false,
         _ => return None,
     };
+
     let time = Some(clock::parse_rfc3339(time)?);
     let envelope = Envelope { time, stream, is_partial, has_labels: false };
     Some((envelope, fields.next().unwrap_or_default()))
@@ -215,7 +237,9 @@ fn parse_cri(entry: &[u8]) -> Option<(Envelope, &[u8])> {
 
 fn parse_docker<'a>(entry: &[u8], text: &'a mut Vec<u8>) -> Option<(Envelope, &'a [u8])> {
     text.clear();
-    let (mut stream, mut time, mut has_labels) = (None, None, false);
+    let mut stream = None;
+    let mut time = None;
+    let mut has_labels = false;
     let mut members = Members::of(entry)?;
     for (name, value) in &mut members {
         match (name, value) {
@@ -227,6 +251,7 @@ fn parse_docker<'a>(entry: &[u8], text: &'a mut Vec<u8>) -> Option<(Envelope, &'
             _ => return None,
         }
     }
+
     let is_partial = !text.ends_with(b"\n");
     let envelope = Envelope { time: Some(time?), stream: stream?, is_partial, has_labels };
     members.is_complete().then_some((envelope, text))

@@ -83,8 +83,13 @@ pub(crate) struct Scratch {
 
 impl Default for Scratch {
     fn default() -> Self {
-        let [resource, fields] = [(); 2].map(|()| FieldsBuf::unbounded());
-        Self { resource, fields, count: 0, unescaped: Vec::new(), names: Vec::new() }
+        Self {
+            resource: FieldsBuf::unbounded(),
+            fields: FieldsBuf::unbounded(),
+            count: 0,
+            unescaped: Vec::new(),
+            names: Vec::new(),
+        }
     }
 }
 
@@ -92,7 +97,9 @@ impl Scratch {
     /// Clears the state that is specific to one file.
     pub(crate) fn reset(&mut self) -> &mut Self {
         self.resource.clear();
-        self.names.iter_mut().for_each(|name| name.is_valid = false);
+        for name in &mut self.names {
+            name.is_valid = false;
+        }
         self
     }
 }
@@ -141,19 +148,25 @@ impl<'a> Emitter<'a> {
         if !self.format.sends_types {
             self.common.extend(attributes);
         } else if attributes.len() > 0 && resource.open(RESOURCE_NAME, Kind::Map, 0) {
-            attributes.for_each(|(name, text)| resource.push(name, value::Value::String(text)));
+            for (name, text) in attributes {
+                resource.push(name, value::Value::String(text));
+            }
             resource.close();
         }
     }
 
     pub(crate) fn emit(&mut self, mut raw: Raw<'_>, meta: &mut RecordMeta) {
         self.start_fields(&raw);
-        let message = if raw.part <= 1 { self.interpret(&raw, meta) } else { None };
+        let is_first_part = raw.part <= 1;
+        let message = if is_first_part { self.interpret(&raw, meta) } else { None };
         if meta.is_filtered {
-            self.counts.filtered += u64::from(raw.part <= 1);
+            if is_first_part {
+                self.counts.filtered += 1;
+            }
             return;
         }
         self.counts.emitted += 1;
+
         if let Some(labels) = raw.labels.take() {
             for (name, value) in labels.take(FIELDS_MAX) {
                 if self.learn_name(0, name, &raw).is_some() {
@@ -161,6 +174,7 @@ impl<'a> Emitter<'a> {
                 }
             }
         }
+
         let text = message.map_or(raw.text, |message| message.text(&mut self.scratch.unescaped));
         let record = Record {
             severity: meta.severity.unwrap_or(self.format.severity),
@@ -179,6 +193,7 @@ impl<'a> Emitter<'a> {
         let Scratch { resource, fields, count, .. } = &mut *self.scratch;
         fields.clear();
         *count = 0;
+
         if let Some(stream) = raw.stream {
             fields.extend(resource.fields());
             fields.push("stream", value::Value::String(stream.as_bytes()));
@@ -193,18 +208,24 @@ impl<'a> Emitter<'a> {
     /// JSON message field, or `None` if the whole text is the message.
     fn interpret<'r>(&mut self, raw: &Raw<'r>, meta: &mut RecordMeta) -> Option<Value<'r>> {
         let format = self.format;
-        let (mut message, mut has_time_field, mut is_json) = (None, false, false);
         *meta = RecordMeta::default();
+
+        let mut message = None;
+        let mut has_time_field = false;
+        let mut is_json = false;
         if format.parses_json {
             let mut special = Special::default();
             is_json = self.parse_json(raw, &mut special).is_some();
             if is_json {
-                (meta.severity, meta.time) = (special.severity, special.time);
-                (message, has_time_field) = (special.message, special.has_time_field);
+                meta.severity = special.severity;
+                meta.time = special.time;
+                message = special.message;
+                has_time_field = special.has_time_field;
             } else {
                 self.start_fields(raw);
             }
         }
+
         let mut is_unparsed = format.parses_json && !is_json;
         if let Some(timestamps) = &format.timestamps {
             if !is_json {
@@ -212,25 +233,36 @@ impl<'a> Emitter<'a> {
             }
             is_unparsed |= meta.time.is_none() && (timestamps.is_requested || has_time_field);
         }
+
         if meta.severity.is_none() && format.detects_severity {
-            meta.severity =
-                match format.records.is_multiline() && multiline::is_bare_trace(raw.text) {
-                    true => Some(Severity::Error),
-                    false if is_json && format.level_field.is_some() => None,
-                    false => severity::of(raw.whole, format.severity),
-                };
+            meta.severity = if format.records.is_multiline() && multiline::is_bare_trace(raw.text) {
+                Some(Severity::Error)
+            } else if is_json && format.level_field.is_some() {
+                None
+            } else {
+                severity::of(raw.whole, format.severity)
+            };
         }
+
+        // `leave_out` applies to the start of the line, and to that of its JSON message.
         let severity = meta.severity.unwrap_or(format.severity);
-        let takes = |text: &[u8]| format.filter.accepts(severity, text);
-        meta.is_filtered = self.is_excluded
-            || !takes(raw.text)
-            || !format.filter.leave_out.is_empty()
-                && message.is_some_and(|message| !takes(message.text(&mut self.scratch.unescaped)));
-        self.counts.unparsed += u64::from(is_unparsed && !meta.is_filtered);
+        let accepts = |text: &[u8]| format.filter.accepts(severity, text);
+        meta.is_filtered = self.is_excluded || !accepts(raw.text);
+        if !meta.is_filtered
+            && !format.filter.leave_out.is_empty()
+            && let Some(message) = message
+        {
+            meta.is_filtered = !accepts(message.text(&mut self.scratch.unescaped));
+        }
+
+        if is_unparsed && !meta.is_filtered {
+            self.counts.unparsed += 1;
+        }
         message
     }
 
     /// The time of a record that is shipped as text.
+    // Out of line, to keep `emit` small for files without a time option.
     #[inline(never)]
     fn time_of(&mut self, timestamps: &Timestamps, raw: &Raw<'_>) -> Option<u64> {
         // `parse = "json"` alone does not let plain text replace the runtime's time.
@@ -251,13 +283,16 @@ impl<'a> Emitter<'a> {
         }
     }
 
+    // Out of line, because `resolve` is always inlined.
     #[inline(never)]
     fn resolve_in_context(&mut self, reading: ParsedTime, raw: &Raw<'_>) -> Option<u64> {
-        let (timestamps, now) = (self.format.timestamps.as_ref()?, self.now);
+        let timestamps = self.format.timestamps.as_ref()?;
+        let now = self.now;
         if let Some(runtime) = raw.time {
             let is_credible = timestamps.is_credible(reading, runtime);
             return reading.resolve(&mut None, iter::empty(), runtime).filter(|_| is_credible);
         }
+
         // No earlier line of the input had a time, or `previous` would decide.
         let input = iter::once(&mut self.lookahead).map(mem::take);
         let lines = input.flat_map(|input| input.split(|byte| *byte == b'\n'));
@@ -268,19 +303,24 @@ impl<'a> Emitter<'a> {
     /// Parses the text as a JSON object. Its message, level and time go to `special`, and the other
     /// members become attributes. Returns `None` if the text is not one JSON object, or has too
     /// many members or too long a name.
+    // Out of line, to keep `emit` small for text files.
     #[inline(never)]
     fn parse_json<'r>(&mut self, raw: &Raw<'r>, special: &mut Special<'r>) -> Option<()> {
         let mut members = Members::of(raw.text)?;
-        let (mut level, mut time) = (Level::default(), None);
+        let mut level = Level::default();
+        let mut time = None;
         for index in 0.. {
+            // Most lines have the names of the line before, in the same order.
             let known = self.scratch.names.get(index).filter(|known| known.is_valid);
-            if !known.and_then(|known| known.key.as_ref()).is_some_and(|key| members.skip_key(key))
-            {
+            let expected = known.and_then(|known| known.key.as_ref());
+            let has_skipped_name = expected.is_some_and(|key| members.skip_key(key));
+            if !has_skipped_name {
                 let Some(name) = members.next_name() else { break };
                 if known.is_none_or(|known| known.raw != name) {
                     self.learn_name(index, name, raw)?;
                 }
             }
+
             let value = members.next_value()?;
             let name = &self.scratch.names[index];
             let member = Member { index, value };
@@ -294,7 +334,7 @@ impl<'a> Emitter<'a> {
                 None
             } else if let Some(rank) = name.level {
                 level.offer(rank, member, raw.text)
-            } else if name.time.is_some() || name.is_time_object && value.is_object() {
+            } else if name.time.is_some() || (name.is_time_object && value.is_object()) {
                 special.has_time_field = true;
                 let rank = name.time.unwrap_or(Rank::Logger);
                 self.format.timestamps.as_ref()?.offer(&mut time, rank, member, raw.text, self.now)
@@ -305,6 +345,7 @@ impl<'a> Emitter<'a> {
                 self.add_field(index, value)?;
             }
         }
+
         let (severity, unused_level) = level.decide(raw.text, self.format.severity);
         special.severity = severity;
         special.time = time.and_then(|time| self.resolve(time.reading?, raw));
@@ -312,6 +353,7 @@ impl<'a> Emitter<'a> {
         for Member { index, value } in unused_level.into_iter().chain(unused_time) {
             self.add_field(index, value)?;
         }
+
         // Without a message field the line is the message, if it fits beside its fields.
         if special.message.is_none() && raw.text.len() > self.bytes_max / 2 {
             special.message = Some(Value::Plain(b""));
@@ -326,11 +368,15 @@ impl<'a> Emitter<'a> {
         if escaped.len() > NAME_BYTES_MAX {
             return None;
         }
-        let (format, Scratch { names, resource, .. }) = (self.format, &mut *self.scratch);
+
+        let format = self.format;
+        let Scratch { names, resource, .. } = &mut *self.scratch;
         names.resize_with(names.len().max(index + 1), Name::default);
         let known = &mut names[index];
         escaped.clone_into(&mut known.raw);
-        (known.is_valid, known.key) = (true, json::Key::new(escaped));
+        known.is_valid = true;
+        known.key = json::Key::new(escaped);
+
         known.is_message = match &format.message_field {
             Some(field) => field.as_bytes() == escaped,
             None => is_message_field(escaped),
@@ -347,6 +393,7 @@ impl<'a> Emitter<'a> {
             || known.level.is_some()
             || known.time.is_some()
             || known.is_time_object;
+
         let name = &mut known.attribute;
         name.clear();
         json::unescape(escaped, name);
@@ -354,13 +401,12 @@ impl<'a> Emitter<'a> {
             name.clear();
         }
         let has_name = |(_, map)| matches!(map, value::Value::Map(it) if it.get(&name).is_some());
-        if name.is_empty()
-            || name == b"severity"
-            || name == b"stream" && raw.stream.is_some()
+        let is_taken = name == b"severity"
+            || (name == b"stream" && raw.stream.is_some())
             || is_reserved(name)
             || self.common.iter().any(|(taken, _)| taken.as_bytes() == &name[..])
-            || resource.fields().any(has_name)
-        {
+            || resource.fields().any(has_name);
+        if name.is_empty() || is_taken {
             name.insert(0, b'_');
         }
         Some(())
@@ -373,8 +419,11 @@ impl<'a> Emitter<'a> {
         let Scratch { fields, count, unescaped, names, .. } = &mut *self.scratch;
         let name = &names[index].attribute;
         *count += 1;
+        if *count > FIELDS_MAX {
+            return None;
+        }
+
         match value {
-            _ if *count > FIELDS_MAX => return None,
             Value::Other(raw) if self.format.sends_types => json::push_typed(fields, name, raw),
             _ => fields.push(name, value::Value::String(value.text(unescaped))),
         }

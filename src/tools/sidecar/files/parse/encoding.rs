@@ -106,6 +106,7 @@ impl Charset {
         if self.encoding == UTF_8 && !self.uses_cr {
             return bytes;
         }
+
         out.clear();
         if self.encoding == UTF_8 {
             out.extend_from_slice(bytes);
@@ -115,8 +116,11 @@ impl Charset {
             let (_, _, written, _) = decoder.decode_to_utf8(bytes, out, is_last);
             out.truncate(written);
         }
+
         if self.uses_cr {
-            out.iter_mut().filter(|byte| **byte == b'\r').for_each(|byte| *byte = b'\n');
+            for byte in out.iter_mut().filter(|byte| **byte == b'\r') {
+                *byte = b'\n';
+            }
         }
         out
     }
@@ -126,8 +130,11 @@ impl Charset {
         if self.encoding == UTF_8 {
             return text.len();
         }
+
         let lines = memchr_iter(b'\n', text).count();
         let mut at = self.line_ends(bytes).take(lines).last().unwrap_or(0);
+
+        // A last line without an ending is decoded byte by byte until it has its length.
         let mut missing = text.iter().rev().take_while(|byte| **byte != b'\n').count();
         let mut decoder = self.encoding.new_decoder_without_bom_handling();
         while missing > 0 && at < bytes.len() {
@@ -143,9 +150,13 @@ impl Charset {
         let ending = if self.uses_cr { b'\r' } else { b'\n' };
         let is_wide = self.unit_bytes() == 2;
         let low_byte = usize::from(self.encoding == UTF_16BE);
-        memchr_iter(ending, bytes).filter_map(move |at| match is_wide {
-            false => Some(at + 1),
-            true => (at % 2 == low_byte && bytes.get(at ^ 1) == Some(&0)).then_some((at | 1) + 1),
+        memchr_iter(ending, bytes).filter_map(move |at| {
+            if !is_wide {
+                return Some(at + 1);
+            }
+            // In UTF-16, the byte may also be half of another character.
+            let is_ending = at % 2 == low_byte && bytes.get(at ^ 1) == Some(&0);
+            is_ending.then_some((at | 1) + 1)
         })
     }
 }

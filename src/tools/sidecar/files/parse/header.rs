@@ -9,7 +9,9 @@ use crate::tools::sidecar::time::skip_spaces;
 
 /// The bytes that belong to a token.
 const IS_TOKEN: [bool; 256] = {
-    let (mut table, separators, mut index) = ([true; 256], b" \t\n\r\x1b[](){}<>|,;\"'=", 0);
+    let separators = b" \t\n\r\x1b[](){}<>|,;\"'=";
+    let mut table = [true; 256];
+    let mut index = 0;
     while index < separators.len() {
         table[separators[index] as usize] = false;
         index += 1;
@@ -109,8 +111,10 @@ impl<'a> Iterator for Tokens<'a> {
             }
             onward = &onward[1..];
         }
+
         let length = onward.iter().take_while(|byte| IS_TOKEN[usize::from(**byte)]).count();
-        let (text, gap) = (&onward[..length], &start[..start.len() - onward.len()]);
+        let text = &onward[..length];
+        let gap = &start[..start.len() - onward.len()];
         self.rest = &onward[length..];
         Some(Token { text, onward, gap, is_bracketed: self.depth > 0 })
     }
@@ -122,6 +126,7 @@ fn after_value(text: &[u8]) -> &[u8] {
         let length = memchr::memchr3(b' ', b'\n', b']', text);
         return &text[length.unwrap_or(text.len())..];
     };
+
     while let Some(at) = memchr::memchr2(b'"', b'\\', rest) {
         match &rest[at..] {
             [b'\\', _, after @ ..] => rest = after,

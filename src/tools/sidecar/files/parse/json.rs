@@ -57,8 +57,11 @@ pub(crate) struct Member<'a> {
 
 /// Appends a [`Value::Other`] with its type, or as a string if it is invalid or nested too deeply.
 pub(crate) fn push_typed(out: &mut FieldsBuf, name: &[u8], raw: &[u8]) {
+    if out.push_json(name, raw) {
+        return;
+    }
+
     let value = match raw {
-        _ if out.push_json(name, raw) => return,
         b"NaN" => value::Value::Double(f64::NAN),
         b"Infinity" => value::Value::Double(f64::INFINITY),
         b"-Infinity" => value::Value::Double(f64::NEG_INFINITY),
@@ -77,7 +80,8 @@ pub(crate) struct Key {
 
 impl Key {
     pub(crate) fn new(escaped: &[u8]) -> Option<Self> {
-        let (mut bytes, length) = ([0; size_of::<u128>()], escaped.len() + 3);
+        let mut bytes = [0; size_of::<u128>()];
+        let length = escaped.len() + 3;
         let [open, name @ .., close, colon] = bytes.get_mut(..length)? else { return None };
         name.copy_from_slice(escaped);
         [*open, *close, *colon] = *b"\"\":";
@@ -155,13 +159,17 @@ fn trimmed(text: &[u8]) -> &[u8] {
 #[inline(always)]
 fn string(text: &[u8]) -> Option<(Value<'_>, &[u8])> {
     let text = text.strip_prefix(b"\"")?;
-    let (mut at, mut has_escape) = (0, false);
+    let mut at = 0;
+    let mut has_escape = false;
     loop {
         at += plain_prefix::<false>(text.get(at..)?);
         match text.split_at(at) {
             (raw, [b'"', rest @ ..]) if has_escape => return Some((Value::Escaped(raw), rest)),
             (raw, [b'"', rest @ ..]) => return Some((Value::Plain(raw), rest)),
-            (_, [b'\\', ..]) => (at, has_escape) = (at + 2, true),
+            (_, [b'\\', ..]) => {
+                at += 2;
+                has_escape = true;
+            }
             _ => at += 1,
         }
     }
@@ -189,7 +197,8 @@ fn value(text: &[u8]) -> Option<(Value<'_>, &[u8])> {
 }
 
 fn nested_length(text: &[u8]) -> Option<usize> {
-    let (mut rest, mut depth) = (text, 0_usize);
+    let mut rest = text;
+    let mut depth = 0_usize;
     loop {
         match rest.first()? {
             b'"' => {
@@ -223,11 +232,13 @@ pub(crate) fn unescape_prefix<'a>(mut raw: &[u8], buffer: &'a mut [u8]) -> &'a [
     let mut length = 0;
     while let (Some(byte), Some(room)) = (raw.first(), buffer[length..].first_chunk_mut::<4>()) {
         room[0] = *byte;
-        let (written, read) = match (*byte == b'\\').then(|| read_escape(raw)).flatten() {
+        let escape = if *byte == b'\\' { read_escape(raw) } else { None };
+        let (written, read) = match escape {
             Some((character, read)) => (character.encode_utf8(room).len(), read),
             None => (1, 1),
         };
-        (length, raw) = (length + written, &raw[read..]);
+        length += written;
+        raw = &raw[read..];
     }
     &buffer[..length]
 }

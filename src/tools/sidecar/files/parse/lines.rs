@@ -54,7 +54,8 @@ impl Splitter<'_> {
                 at += end;
                 *continuation = None;
                 let earlier = std::mem::take(parts);
-                emit(record, record, earlier.saturating_add(u32::from(earlier > 0)))
+                let part = if earlier > 0 { earlier.saturating_add(1) } else { 0 };
+                emit(record, record, part)
             } else {
                 false
             };
@@ -89,16 +90,13 @@ impl Splitter<'_> {
             let rest = &text[end..];
             let length = match memchr(b'\n', rest) {
                 Some(at) => at + 1,
-                None if flush && !rest.is_empty() || rest.len() > self.bytes_max => rest.len(),
+                None if (flush && !rest.is_empty()) || rest.len() > self.bytes_max => rest.len(),
                 None => return (end, flush),
             };
+
+            let record = without_line_ending(&text[..end]);
             let line = without_line_ending(&rest[..length]);
-            if !self.records.continues(
-                continuation,
-                &mut trace,
-                without_line_ending(&text[..end]),
-                line,
-            ) {
+            if !self.records.continues(continuation, &mut trace, record, line) {
                 break;
             }
             end += length;

@@ -1,55 +1,8 @@
 //! Turns the bytes of a log file into records. Does no I/O, and allocates nothing per line.
 //!
-//! # Multiline records
-//!
-//! A regex has the syntax of the `regex` crate, without lookaround or enclosing slashes. A glob,
-//! such as `[0-9][0-9]:*`, is compared with the first 64 characters. With `traces`, an uncaught
-//! exception, exception group or panic becomes its own ERROR record.
-//!
-//! A record is shipped when the next one starts, after `flush_timeout` without a new line, or at
-//! the latest after five timeouts. A line without a line ending waits until its file has been
-//! rotated and quiet for 5 s, or for a shutdown with `--drain-on-exit`.
-//!
-//! With a pattern, lines join only a record that began with a match, also across its parts. Any
-//! other line is a record of its own, and so is one whose record was shipped at a timeout or stop.
-//! Only an uncaught exception is then still joined, as with `traces`.
-//!
-//! A byte order mark overrides `encoding`.
-//!
-//! # JSON
-//!
-//! With `--parse json`, `message` or `msg` becomes the text; without one, the line does. `level` or
-//! `severity` and `time`, `ts`, `timestamp` or `@timestamp` set severity and time, as do the fields
-//! of Log4j, Serilog, hclog, MongoDB and PostgreSQL. Other fields become attributes, and keep their
-//! types in outputs with typed documents. A name that is taken, such as `file`, gets a leading
-//! underscore. Other lines are shipped as text and counted as unparsed.
-//!
-//! Of several level or time fields, the first with the highest precedence counts, and the others
-//! stay attributes. Set `level_field` or `timestamp_field` if that is not your logger's. Like
-//! `message_field`, they name a top-level field, and not a path. The order of precedence is:
-//!
-//! * Level: `level`, `log.level`, `levelname`, `level_name`, `severity_text`, `@l` or `@level`;
-//!   `lvl`; `severity`; `loglevel` or `log_level`; `error_severity`.
-//! * Time: `@timestamp`, `@t`, `asctime` or the fields of Log4j and MongoDB; `timestamp`; `time` or
-//!   `ts`; `datetime`.
-//!
-//! `time` and `ts` come before `timestamp` directly after a leading `level` and in lines with
-//! `msg`, as pino, Bunyan, slog, zap and logrus write them.
-//!
-//! # Containers
-//!
-//! CRI (Kubernetes) and Docker `json-file` logs are detected automatically, as with
-//! `--tail '/var/log/pods/*/*/*.log'`. Partial lines and stack traces are joined per stream, also
-//! across a rotation if the rest follows within 5 s. An incomplete record on one stream delays the
-//! other stream until it is flushed.
-//!
-//! Records get `stream` and Docker's `attrs`. The attributes `namespace`, `pod`, `pod_uid`,
-//! `container`, `restart` and `container_id` come from the matched path and each symlink on the
-//! way, wherever the directories are mounted.
-//!
-//! Records keep the runtime's time unless they have a JSON time field or you ask for the time in
-//! their text with `timestamp`. A container's zone is rarely the sidecar's, so a time without a
-//! zone must also be within 10 minutes of the runtime's, unless you set `timezone` or a format.
+//! An unfinished record is not consumed, so the caller passes its bytes again. [`Progress`] holds
+//! the rest of a file's state between calls. The rules for users are in
+//! `docs/sidecar-reference.md`.
 
 use std::ops::Range;
 use std::path::{Path, PathBuf};
@@ -172,9 +125,18 @@ struct OpenRecord {
     /// If the unread text begins inside a record, which further lines may join that record.
     continuation: Option<Continuation>,
     meta: RecordMeta,
-    /// The unfinished record's byte range in the file, when it was first seen, and when it last
-    /// grew. The flush timeout is computed from these.
-    seen: Option<(Range<u64>, Moment, Moment)>,
+    seen: Option<Seen>,
+}
+
+/// What is known of an unfinished record. Its flush timeout is computed from this.
+#[derive(Clone, Debug)]
+struct Seen {
+    /// The record's byte range in the file.
+    span: Range<u64>,
+    /// When it was first seen.
+    opened: Moment,
+    /// When it last grew.
+    grew: Moment,
 }
 
 impl OpenRecord {
@@ -189,11 +151,12 @@ impl OpenRecord {
         now: Moment,
     ) -> Moment {
         let (opened, grew) = match self.seen.take() {
-            Some((seen, opened, grew)) if seen == span => (opened, grew),
-            Some((seen, opened, _)) if seen.start == span.start => (opened, now),
+            Some(seen) if seen.span == span => (seen.opened, seen.grew),
+            Some(seen) if seen.span.start == span.start => (seen.opened, now),
             _ => (now, now),
         };
-        self.seen = Some((span, opened, grew));
+        self.seen = Some(Seen { span, opened, grew });
+
         let latest = opened.after(timeout * TIMEOUTS_MAX);
         if is_mid_line { latest } else { latest.min(grew.after(timeout)) }
     }
@@ -230,6 +193,7 @@ impl Parser {
         now: Now,
     ) -> usize {
         let charset = Charset::detect(input.prefix, input.bytes, format.encoding);
+
         // A writer without O_APPEND leaves a hole of NULs when its file is truncated.
         let has_hole = input.prefix.starts_with(&[0, 0]);
         let nuls = input.bytes.iter().take_while(|byte| has_hole && **byte == 0).count();
@@ -242,10 +206,12 @@ impl Parser {
         };
         let text =
             charset.decode(input.bytes, input.boundary == Boundary::Final, &mut self.decoded);
+
         let is_expected = || pod::is_container_path(input.path);
         let is_container = self.joiner.recognizes(text, is_expected)
-            || self.joiner.recognizes(input.prefix, is_expected) && text.contains(&b'\n');
-        let links = is_container.then(input.links);
+            || (self.joiner.recognizes(input.prefix, is_expected) && text.contains(&b'\n'));
+        let links = if is_container { Some((input.links)()) } else { None };
+
         let path = input.path.to_string_lossy();
         let fixed = format.attributes.iter().map(|(name, value)| (name.as_str(), value.as_slice()));
         let emitter = Emitter {
@@ -260,18 +226,18 @@ impl Parser {
             counts: &mut self.counts,
             sink,
         };
-        (progress.deadline, progress.may_continue) = (None, false);
+
+        progress.deadline = None;
+        progress.may_continue = false;
         let splitter = Splitter { records: &format.records, bytes_max: self.record_bytes_max };
         let mut pass = Pass { input, text, charset, splitter, emitter, progress, now: now.moment };
+        let can_wait = !matches!(input.boundary, Boundary::Final | Boundary::BufferFull);
         let consumed = match &links {
             Some(links) => pass.container(&mut self.joiner, links),
-            None if containers::is_unfinished(text)
-                && !matches!(input.boundary, Boundary::Final | Boundary::BufferFull) =>
-            {
-                0
-            }
+            None if can_wait && containers::is_unfinished(text) => 0,
             None => pass.plain(),
         };
+
         pass.progress.previous = pass.emitter.previous;
         skipped + charset.encoded_length(input.bytes, &text[..consumed])
     }
@@ -293,17 +259,20 @@ impl<'a> Pass<'a> {
     fn plain(&mut self) -> usize {
         let consumed = self.split(self.text, self.input.boundary == Boundary::Final);
         let (done, rest) = self.text.split_at(consumed);
+
         if !self.has_caught_up() {
             return consumed;
         }
         // Only complete lines time out. An unterminated one waits for its end.
         let Some(last) = memrchr(b'\n', rest) else { return consumed };
         let (lines, unterminated) = rest.split_at(last + 1);
+
         let start = self.input.offset + self.charset.encoded_length(self.input.bytes, done) as u64;
         let is_mid_line = matches!(unterminated, [b' ' | b'\t', ..]);
-        match self.is_due(0, start..start + lines.len() as u64, is_mid_line) {
-            true => consumed + self.split(lines, true),
-            false => consumed,
+        if self.is_due(0, start..start + lines.len() as u64, is_mid_line) {
+            consumed + self.split(lines, true)
+        } else {
+            consumed
         }
     }
 
@@ -323,13 +292,15 @@ impl<'a> Pass<'a> {
         if self.input.boundary == (Boundary::EndOfFile { flush: true }) && !is_mid_line {
             return true;
         }
+
         let timeout = self.emitter.format.flush_timeout;
         let due = self.progress.streams[stream].due(span, is_mid_line, timeout, self.now);
-        if due > self.now {
-            self.progress.deadline =
-                Some(self.progress.deadline.map_or(due, |other| other.min(due)));
+        if due <= self.now {
+            return true;
         }
-        due <= self.now
+
+        self.progress.deadline = Some(self.progress.deadline.map_or(due, |other| other.min(due)));
+        false
     }
 
     fn container(&mut self, joiner: &mut Joiner, links: &'a [PathBuf]) -> usize {
@@ -341,21 +312,24 @@ impl<'a> Pass<'a> {
             }
         }
         self.emitter.add_resource(&resource);
+
         let resumed = self.progress.streams.each_ref().map(|open| open.continuation);
-        joiner.join(
-            self.text,
-            self.splitter.records,
-            resumed,
-            self.input.boundary == Boundary::Final,
-        );
+        let is_last = self.input.boundary == Boundary::Final;
+        joiner.join(self.text, self.splitter.records, resumed, is_last);
         self.close_records(joiner);
-        let (mut released, mut consumed) = (0, 0);
+
+        let mut released = 0;
+        let mut consumed = 0;
         while !self.emitter.sink.is_full()
             && let Some((run, end)) = joiner.run(released)
         {
-            run.iter().for_each(|record| self.emit_joined(record, joiner.text(record)));
-            (released, consumed) = (released + run.len(), end);
+            for record in run {
+                self.emit_joined(record, joiner.text(record));
+            }
+            released += run.len();
+            consumed = end;
         }
+
         self.progress.may_continue = self.has_caught_up() && self.text[consumed..].ends_with(b"\n");
         consumed
     }
@@ -388,19 +362,29 @@ impl<'a> Pass<'a> {
         let continues = envelope.is_partial && self.input.boundary != Boundary::Final;
         let mut rest = if continues { text } else { self.splitter.trim(text) };
         let is_split = continues || open.parts > 0 || rest.len() > self.splitter.bytes_max;
+
         loop {
-            let (text, whole);
-            whole = rest;
-            (text, rest) = rest.split_at(lines::character_boundary(rest, self.splitter.bytes_max));
-            open.parts = open.parts.saturating_add(is_split.into());
-            let (stream, labels) =
-                (Some(containers::STREAMS[envelope.stream]), record.labels(self.text));
-            let raw = Raw { text, whole, part: open.parts, time: envelope.time, stream, labels };
+            let whole = rest;
+            let length = lines::character_boundary(whole, self.splitter.bytes_max);
+            rest = &whole[length..];
+            if is_split {
+                open.parts = open.parts.saturating_add(1);
+            }
+
+            let raw = Raw {
+                text: &whole[..length],
+                whole,
+                part: open.parts,
+                time: envelope.time,
+                stream: Some(containers::STREAMS[envelope.stream]),
+                labels: record.labels(self.text),
+            };
             self.emitter.emit(raw, &mut open.meta);
             if rest.is_empty() {
                 break;
             }
         }
+
         open.continuation = (continues || record.is_cut).then_some(record.continuation);
         if !continues {
             open.parts = 0;

@@ -135,7 +135,11 @@ impl Multiline {
         match continuation {
             Continuation::Nothing => false,
             _ if self.matches(line) => false,
-            Continuation::Trace => trace.next(record, line).map(|next| *trace = next).is_some(),
+            Continuation::Trace => {
+                let Some(next) = trace.next(record, line) else { return false };
+                *trace = next;
+                true
+            }
             Continuation::UntilMatch => true,
         }
     }
@@ -172,11 +176,13 @@ impl Trace {
         if starts_with_time(line) {
             return None;
         }
+
         let state = match self {
             Self::Start if record.starts_with(PYTHON_GROUP) => Self::Frames,
             Self::Start => crash(record).or_else(|| exception(record)).unwrap_or(Self::Log),
             state => state,
         };
+
         match (state, line.first()) {
             (Self::Fields, None) => Some(Self::Frames),
             (_, None) => Some(state),
@@ -214,6 +220,7 @@ impl Trace {
         if is_goroutine(line) {
             return Some(Self::Go);
         }
+
         match (self, exception(line)) {
             (Self::Python, Some(Self::Python)) => None,
             (Self::Python, header) => {
@@ -233,9 +240,10 @@ impl Trace {
                 (severity::of(record, Severity::Info)? >= Severity::Warn || is_class)
                     .then_some(header)
             }
-            (Self::Log, None) => (is_go_call(line) || is_go_name(line))
-                .then_some(Self::Go)
-                .filter(|_| is_warning(record)),
+            (Self::Log, None) => {
+                let is_frame = is_go_call(line) || is_go_name(line);
+                (is_frame && is_warning(record)).then_some(Self::Go)
+            }
             (Self::Message(left @ 1..), header) if crash(line).is_none() => {
                 let is_announced = record.trim_ascii_end().ends_with(b":");
                 let is_text = is_announced || header.is_some() || !is_log_line(line);
@@ -276,6 +284,7 @@ fn crash(line: &[u8]) -> Option<Trace> {
         let is_python = line.starts_with(b"Exception in") && !line.contains(&b'"');
         return Some(if is_python { Trace::Chained } else { Trace::Message(MESSAGE_LINES_MAX) });
     }
+
     if starts_with_any(line, &["panic: ", "fatal error: ", "SIGQUIT: "]) || is_goroutine(line) {
         return Some(Trace::Go);
     }
@@ -285,6 +294,8 @@ fn crash(line: &[u8]) -> Option<Trace> {
     if is_syntax_error_location(line) {
         return Some(Trace::Python);
     }
+
+    // Node.js begins with the source location, as in `/app/index.js:12`.
     let is_location = starts_with_any(line, &["/", "file://", "node:", "[eval]"])
         && !line.contains(&b' ')
         && line.last().is_some_and(u8::is_ascii_digit)
@@ -306,11 +317,13 @@ fn exception(line: &[u8]) -> Option<Trace> {
     if line.starts_with(b"Traceback (most recent call last)") {
         return Some(Trace::Python);
     }
+
     let is_name = |byte: &&u8| byte.is_ascii_alphanumeric() || matches!(byte, b'.' | b'_' | b'$');
     let (name, rest) = line.split_at(line.iter().take_while(is_name).count());
     if !matches!(rest, [] | [b':', ..] | [b' ', b'[' | b'(', ..]) {
         return None;
     }
+
     let class = name.rsplit(|byte| *byte == b'.').next()?;
 
     let has_suffix = |name: &[u8]| {

@@ -47,6 +47,7 @@ pub(crate) fn is_of_logdrive(path: &Path) -> bool {
 fn of_path(path: &Path) -> Vec<Attribute<'_>> {
     let mut parts = path.iter().rev().map(|part| part.to_str().unwrap_or_default());
     let [file, parent, grandparent, root] = [(); 4].map(|()| parts.next().unwrap_or_default());
+
     let (restart, extension) = file.split_once('.').unwrap_or((file, ""));
     let uid = grandparent.splitn(3, '_').nth(2).unwrap_or_default();
     let is_pod = !uid.is_empty()
@@ -57,6 +58,7 @@ fn of_path(path: &Path) -> Vec<Attribute<'_>> {
         let names = ["namespace", "pod", "pod_uid"].into_iter().zip(grandparent.splitn(3, '_'));
         return names.chain([("container", parent), ("restart", restart)]).collect();
     }
+
     if let Some((names, id)) = file.strip_suffix(".log").and_then(|stem| stem.rsplit_once('-'))
         && is_id(id)
         && names.split('_').count() == 3
@@ -64,10 +66,11 @@ fn of_path(path: &Path) -> Vec<Attribute<'_>> {
         let names = ["pod", "namespace", "container"].into_iter().zip(names.split('_'));
         return names.chain([("container_id", id)]).collect();
     }
-    match grandparent == "containers" || is_id(parent) {
-        true => vec![("container_id", parent)],
-        false => Vec::new(),
+
+    if grandparent == "containers" || is_id(parent) {
+        return vec![("container_id", parent)];
     }
+    Vec::new()
 }
 
 fn is_id(text: &str) -> bool {

@@ -27,7 +27,11 @@ impl Strftime {
     pub(super) fn new(format: &str) -> Result<Self, String> {
         // With `%.f`, a time may omit its fraction, as Python's `isoformat` does.
         let items = StrftimeItems::new(&format.replace(".%f", "%.f")).parse_to_owned();
-        let items = items.ok().filter(|_| format.contains('%')).ok_or_else(|| invalid(format))?;
+        let items = match items {
+            Ok(items) if format.contains('%') => items,
+            _ => return Err(invalid(format)),
+        };
+
         let is_utc = items.iter().any(|item| match item {
             Item::OwnedLiteral(text) => text
                 .split(|it: char| !it.is_alphabetic())
@@ -57,6 +61,7 @@ impl Strftime {
                 _ => parse_and_remainder(&mut parsed, rest, std::iter::once(item)).ok()?,
             };
         }
+
         if let Some(seconds) = parsed.timestamp() {
             if !UNIX_SECONDS.contains(&seconds) {
                 return None;
@@ -64,6 +69,7 @@ impl Strftime {
             let nanos = parsed.to_datetime().ok()?.timestamp_nanos_opt()?;
             return Some(u64::try_from(nanos).ok().map(ParsedTime::Explicit));
         }
+
         let mut written = fields(&parsed)?;
         // The line may state more than the format asks for.
         written.take_suffix(fraction(rest.as_bytes()).1);
@@ -105,6 +111,7 @@ fn fields<'a>(parsed: &Parsed) -> Option<RawTimestamp<'a>> {
         }
         None => (None, parsed.month()?, parsed.day()?),
     };
+
     let time = parsed.to_naive_time().ok()?;
     let [month, day, hour, minute, second] =
         [month, day, time.hour(), time.minute(), time.second()].map(|field| field as i8);
@@ -118,6 +125,7 @@ fn invalid(format: &str) -> String {
     let mut specifiers = unescaped.match_indices('%').map(|(at, _)| &unescaped[at..]);
     let unknown = specifiers.find(|rest| StrftimeItems::new(rest).next() == Some(Item::Error));
     let unknown = unknown.and_then(|rest| rest.split_inclusive(char::is_alphabetic).next());
+
     let fix = match unknown {
         Some(name) if name.ends_with(['L', 'N']) => "use `%S%.f` for seconds with a fraction",
         _ => "use `auto` or a strftime format such as `%d.%m.%Y %H:%M:%S`",

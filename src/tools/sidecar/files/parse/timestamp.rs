@@ -120,6 +120,7 @@ impl Timestamps {
     #[inline]
     pub(crate) fn of_line(&self, line: &[u8], now: u64) -> Option<ParsedTime> {
         let Some(members) = Members::of(line) else { return self.of_text(line, now) };
+
         let mut best = None;
         for (index, (name, value)) in members.enumerate() {
             let is_object = value.is_object() && self.is_object_field(name);
@@ -151,8 +152,11 @@ impl Timestamps {
         if best.is_some_and(|best| !rank.precedes(best.rank, line)) {
             return Some(member);
         }
+
         let reading = self.of_field(member.value, now);
-        if reading.is_none() && (self.format.is_some() || parse(member.value.raw()).is_none()) {
+        let is_timestamp =
+            reading.is_some() || (self.format.is_none() && parse(member.value.raw()).is_some());
+        if !is_timestamp {
             return Some(member);
         }
         best.replace(TimeField { rank, member, reading }).map(|earlier| earlier.member)
@@ -186,12 +190,11 @@ impl Timestamps {
     }
 
     fn of_scalar(&self, text: &[u8], now: u64) -> Option<ParsedTime> {
-        let epoch = || {
-            (self.format.is_none() && text.get(4) != Some(&b'-'))
-                .then(|| epoch(text))?
-                .map(ParsedTime::Explicit)
-        };
-        epoch().or_else(|| self.of_text(text, now))
+        let may_be_number = self.format.is_none() && text.get(4) != Some(&b'-');
+        if may_be_number && let Some(nanos) = epoch(text) {
+            return Some(ParsedTime::Explicit(nanos));
+        }
+        self.of_text(text, now)
     }
 
     #[cold]
@@ -202,9 +205,11 @@ impl Timestamps {
 
     /// Parses a time that is written as a JSON object: MongoDB's `{"$date": …}` or Log4j's
     /// `{"epochSecond": …, "nanoOfSecond": …}`.
+    // Out of line, because `of_field` is inlined and most times are strings or numbers.
     #[inline(never)]
     fn of_object(&self, object: &[u8], now: u64) -> Option<ParsedTime> {
-        let (mut seconds, mut nanos) = (None, 0);
+        let mut seconds = None;
+        let mut nanos = 0;
         for (name, value) in Members::of(object)? {
             let integer = || str::from_utf8(value.raw()).ok()?.parse::<u32>().ok().map(u64::from);
             match name {
@@ -214,6 +219,7 @@ impl Timestamps {
                 _ => {}
             }
         }
+
         Some(ParsedTime::Explicit(seconds? * SECOND + nanos))
     }
 
@@ -228,9 +234,11 @@ impl Timestamps {
         }
     }
 
+    // Out of line, because `of_text` is always inlined.
     #[inline(never)]
     fn formatted(&self, format: &Strftime, line: &[u8], now: u64) -> Option<ParsedTime> {
         let text = line[..line.len().min(SEARCH_BYTES)].utf8_chunks().next()?.valid();
+
         // An `m` ends an ANSI colour sequence.
         let is_separator = |it: char| it.is_whitespace() || "m[(\"=|,;>:".contains(it);
         // A colon after a digit is part of a time or an address. Any other ends a name.
@@ -239,11 +247,13 @@ impl Timestamps {
         };
         let separators = text.match_indices(is_separator).filter(|it| !is_in_number(it));
         let starts = separators.map(|(at, found)| at + found.len());
+
         let user = std::cell::LazyCell::new(|| AccessLog::of(line).map_or(0..0, |log| log.user));
         let starts = starts.filter(|at| !user.contains(at));
         std::iter::once(0).chain(starts).find_map(|at| format.read(&text[at..], &self.zone, now))?
     }
 
+    // Out of line, because `of_text` is always inlined.
     #[inline(never)]
     fn in_header(&self, line: &[u8], now: u64) -> Option<ParsedTime> {
         let written = parse(line).or_else(|| match AccessLog::of(line) {
@@ -256,9 +266,12 @@ impl Timestamps {
     /// Searches the start of `line` for a timestamp. It stops at the first word of the message, so
     /// that a date in the message is not taken for the record's time.
     fn search<'a>(&self, line: &'a [u8]) -> Option<RawTimestamp<'a>> {
+        // Whether the token is in brackets that began with a word of a sentence.
         let mut is_in_remark = false;
         for token in Tokens::of(line).take_while(|it| line.len() - it.onward.len() < SEARCH_BYTES) {
             is_in_remark &= token.is_bracketed && !token.gap.contains(&b']');
+            let is_path = token.text.starts_with(b"/") && !token.is_bracketed;
+
             if let Some(value) = token.value() {
                 if self.rank(token.text).is_some() || token.text == b"t" {
                     return parse(value);
@@ -267,8 +280,7 @@ impl Timestamps {
                 continue;
             } else if let Some(written) = parse(token.onward) {
                 return Some(written);
-            } else if token.has_time_of_day() || token.text.starts_with(b"/") && !token.is_bracketed
-            {
+            } else if token.has_time_of_day() || is_path {
                 // The line's own timestamp has an unknown format, or a request has begun.
                 return None;
             } else if let Some(word) = token.word()
@@ -301,6 +313,7 @@ fn epoch(text: &[u8]) -> Option<u64> {
         [b'e' | b'E', exponent @ ..] => str::from_utf8(exponent).ok()?.parse::<u8>().ok()?,
         _ => return None,
     };
+
     let nanos = all.value * 10_u64.pow(NANOS_DIGITS.saturating_sub(all.count) as u32);
     let is_date = matches!(whole.count + usize::from(exponent), 10 | 13 | 16 | NANOS_DIGITS);
     (is_date && whole.count > 0 && i64::try_from(nanos).is_ok()).then_some(nanos)
@@ -321,7 +334,8 @@ fn significand(mut text: &[u8], mut digits: Digits) -> (Digits, &[u8]) {
         if digits.count < NANOS_DIGITS {
             digits.value = 10 * digits.value + u64::from(digit - b'0');
         }
-        (digits.count, text) = (digits.count + 1, rest);
+        digits.count += 1;
+        text = rest;
     }
     (digits, text)
 }

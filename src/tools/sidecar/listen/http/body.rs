@@ -35,9 +35,11 @@ pub(super) async fn receive(
     if body.size_hint().lower() > BYTES_MAX as u64 {
         return Err(too_large());
     }
+
     let no_memory = || Failure::unavailable("too many uploads are in progress; retry later");
     let mut deadline = Instant::now() + UPLOAD_TIMEOUT;
-    let (mut blocks, mut received) = (Vec::<Vec<u8>>::new(), 0);
+    let mut blocks = Vec::<Vec<u8>>::new();
+    let mut received = 0;
     let mut memory_wait_left = MEMORY_TIMEOUT;
     loop {
         let frame = match timeout_at(deadline, body.frame()).await {
@@ -54,12 +56,14 @@ pub(super) async fn receive(
         if received > BYTES_MAX {
             return Err(too_large());
         }
+
         let asked_at = Instant::now();
         timeout(memory_wait_left, memory.grow(data.len() as u32)).await.map_err(|_| no_memory())?;
         memory_wait_left = memory_wait_left.saturating_sub(asked_at.elapsed());
         if memory.is_overdrawn() {
             deadline = deadline.min(Instant::now() + OVERDRAFT_TIMEOUT);
         }
+
         while !data.is_empty() {
             let mut block = blocks
                 .pop_if(|last| last.len() < BLOCK_BYTES)

@@ -42,6 +42,7 @@ pub(super) async fn serve(stream: &mut dyn Stream, peer: IpAddr, listener: &Arc<
         let cause = "the client uses TLS; set `tls_certificate`, or give it an http:// endpoint";
         return listener.source.refuse(Refusal::Malformed, peer, cause);
     }
+
     let (reader, writer) = tokio::io::split(&mut *stream);
     let io = TokioIo::new(tokio::io::join(start.as_slice().chain(reader), writer));
     let context = listener.clone();
@@ -49,6 +50,7 @@ pub(super) async fn serve(stream: &mut dyn Stream, peer: IpAddr, listener: &Arc<
         let listener = context.clone();
         async move { Ok::<_, Infallible>(request::handle(request, peer, &listener).await) }
     });
+
     let result = if start == HTTP2_PREFACE {
         let connection = http2::Builder::new(TokioExecutor::new())
             .max_concurrent_streams(HTTP2_STREAMS_MAX)
@@ -69,6 +71,7 @@ pub(super) async fn serve(stream: &mut dyn Stream, peer: IpAddr, listener: &Arc<
     if let Some(error) = result.err().filter(hyper::Error::is_parse) {
         listener.source.refuse(Refusal::Malformed, peer, error);
     }
+
     let discard = async {
         stream.shutdown().await?;
         tokio::io::copy(stream, &mut tokio::io::sink()).await

@@ -41,7 +41,9 @@ pub(super) async fn handle(
         Ok(rejected) => return response::acknowledge(payload, rejected),
         Err(failure) => failure,
     };
-    let (path, text) = (head.uri.path(), &failure.text);
+
+    let path = head.uri.path();
+    let text = &failure.text;
     match failure.refusal() {
         Some(refusal) => listener.source.refuse(refusal, peer, text),
         None if head.method == Method::POST => {
@@ -72,7 +74,7 @@ fn splits_lines(head: &Parts) -> bool {
 
 fn payload_of(head: &Parts, protocol: Protocol) -> Payload {
     let is_otlp = head.uri.path().trim_matches('/') == &OTLP_PATH[1..]
-        || protocol == Protocol::Otlp && has_path(head, OTLP_PATH);
+        || (protocol == Protocol::Otlp && has_path(head, OTLP_PATH));
     match media_type(head).as_str() {
         "application/grpc" | "application/grpc+proto" => Payload::Grpc,
         "application/json" if is_otlp => Payload::OtlpJson,
@@ -96,6 +98,7 @@ fn check(head: &Parts, payload: Payload, listener: &Listener) -> Result<(), Fail
             "missing or invalid token; send `Authorization: Bearer TOKEN`",
         ));
     }
+
     let is_protobuf = media_type(head) == "application/x-protobuf";
     let is_other_signal = OTHER_SIGNALS.iter().any(|path| has_path(head, path));
     let is_misrouted = match payload {
@@ -109,6 +112,7 @@ fn check(head: &Parts, payload: Payload, listener: &Listener) -> Result<(), Fail
             "only logs are accepted, at /v1/logs or over gRPC; export traces and metrics elsewhere";
         return Err(Failure::new(StatusCode::NOT_FOUND, text));
     }
+
     if listener.context.queue.is_spool_full() || listener.source.is_paused() {
         return Err(Failure::unavailable("the spool is full; retry later"));
     }
@@ -124,6 +128,7 @@ async fn admit(
     listener: &Listener,
 ) -> Result<Rejected, Failure> {
     check(head, payload, listener)?;
+
     let context = &listener.context;
     let (last, count, oversized) = {
         let mut memory = context.bodies.reservation();
@@ -133,19 +138,23 @@ async fn admit(
         let turn = timeout(QUEUE_TIMEOUT, context.take_turn()).await;
         let _turn =
             turn.map_err(|_| Failure::unavailable("the input queue is full; retry later"))?;
+
         let body = match payload {
             Payload::Grpc => body::grpc_message(blocks.concat(), header(head, "grpc-encoding"))?,
             _ => body::decompress(blocks.concat(), header(head, "content-encoding"))?,
         };
         drop(blocks);
+
         // Many clients send JSON lines as application/json.
         let is_json_lines =
             payload == Payload::Json && splits_lines(head) && json_elements(&body).is_err();
         let payload = if is_json_lines { Payload::Lines } else { payload };
         let records = decode(&body, payload, &listener.source)?;
-        let (count, oversized) = (records.count(), records.oversized);
+        let count = records.count();
+        let oversized = records.oversized;
         (listener.source.push(records, InputKind::Request), count, oversized)
     };
+
     timeout(ACK_TIMEOUT, listener.confirmation_of(last)).await.map_err(|_| {
         let is_spooled = context.queue.committed() >= last;
         Failure::unavailable(unconfirmed(is_spooled))
@@ -157,7 +166,8 @@ async fn admit(
 }
 
 fn decode(body: &[u8], payload: Payload, source: &Source) -> Result<Records, Failure> {
-    let (mut records, mut count) = (Records::default(), 0);
+    let mut records = Records::default();
+    let mut count = 0;
     let mut add = |message: &Message<'_>| {
         source.policy.encode(message, &mut records);
         count += 1;
@@ -174,6 +184,7 @@ fn decode(body: &[u8], payload: Payload, source: &Source) -> Result<Records, Fai
         }
         Ok(())
     };
+
     let now = source.clock.wall_nanos();
     let mut add_text = |text: &[u8]| {
         add(&Message {
@@ -185,6 +196,7 @@ fn decode(body: &[u8], payload: Payload, source: &Source) -> Result<Records, Fai
         })
     };
     let context = otlp::RequestContext { now, model: source.policy.limits.model };
+
     match payload {
         Payload::Text => add_text(body)?,
         Payload::Lines => {
@@ -202,6 +214,7 @@ fn decode(body: &[u8], payload: Payload, source: &Source) -> Result<Records, Fai
         }
         Payload::OtlpProtobuf | Payload::Grpc => otlp::decode(body, context, add)?,
     }
+
     if payload == Payload::OtlpJson && count == 0 && body.contains(&b':') {
         let text = "a request to /v1/logs had no OTLP log records; post other JSON to /";
         source.warn("empty", format_args!("{text}"));

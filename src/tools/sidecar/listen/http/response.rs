@@ -94,6 +94,7 @@ impl Failure {
             }
         };
         let mut response = build(self.status, payload, body);
+
         let (name, value) = match self.status {
             StatusCode::SERVICE_UNAVAILABLE => ("retry-after", "1"),
             StatusCode::UNAUTHORIZED => ("www-authenticate", "Bearer"),
@@ -136,12 +137,14 @@ pub(super) struct Rejected {
 pub(super) fn acknowledge(payload: Payload, rejected: Rejected) -> Response {
     let cause = if rejected.by_destination > 0 { REJECTED } else { OVERSIZED };
     let rejected = rejected.oversized + rejected.by_destination;
-    let (mut json, mut protobuf) = (json!({}), Vec::new());
+    let mut json = json!({});
+    let mut protobuf = Vec::new();
     if rejected > 0 {
         json["partialSuccess"] =
             json!({ "rejectedLogRecords": rejected.to_string(), "errorMessage": cause });
         wire::put_bytes(&mut protobuf, 1, &number_and_text(rejected, cause));
     }
+
     match payload {
         Payload::Text | Payload::Lines | Payload::Json if rejected > 0 => {
             let text = format!("{rejected} records were not delivered: {cause}\n");

@@ -86,9 +86,11 @@ static ANY_VALUE: [(&str, u32, Type); 7] = [
 
 /// Transcodes an `ExportLogsServiceRequest`.
 pub(crate) fn from_json(json: &[u8]) -> serde_json::Result<Vec<u8>> {
-    let (mut input, mut out) = (serde_json::Deserializer::from_slice(json), Vec::new());
+    let mut input = serde_json::Deserializer::from_slice(json);
     // serde_json's own limit would allow only 30 levels of a map.
     input.disable_recursion_limit();
+
+    let mut out = Vec::new();
     input.deserialize_map(Field {
         name: "request",
         number: 1,
@@ -97,6 +99,8 @@ pub(crate) fn from_json(json: &[u8]) -> serde_json::Result<Vec<u8>> {
         out: &mut out,
     })?;
     input.end()?;
+
+    // The request was written as a field. Remove that field's key and length.
     let length = wire::single(&out, 1).map_err(Error::custom)?.len();
     out.drain(..out.len() - length);
     Ok(out)
@@ -172,7 +176,7 @@ impl<'de> Visitor<'de> for Field<'_> {
     }
 
     fn visit_bool<E: Error>(self, value: bool) -> Result<(), E> {
-        let value = matches!(self.kind, Type::Boolean).then_some(value.into());
+        let value = matches!(self.kind, Type::Boolean).then_some(u64::from(value));
         self.put_number(value)
     }
 
@@ -214,11 +218,10 @@ impl<'de> Visitor<'de> for Field<'_> {
             }
             (Type::Severity, Some(name)) => {
                 let severity = super::severity(0, name.as_bytes());
-                let step = name
-                    .bytes()
-                    .last()
-                    .filter(|it| matches!(it, b'2'..=b'4'))
-                    .map_or(0, |it| it - b'1');
+                let step = match name.as_bytes() {
+                    [.., digit @ b'2'..=b'4'] => digit - b'1',
+                    _ => 0,
+                };
                 self.visit_u64(severity.map_or(0, |severity| severity.otel_number() + step).into())
             }
             _ => match (text.parse(), text.parse()) {
@@ -231,7 +234,8 @@ impl<'de> Visitor<'de> for Field<'_> {
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut array: A) -> Result<(), A::Error> {
         let Type::Repeated(schema) = self.kind else { return Err(self.invalid()) };
-        let (Self { name, number, depth, out, .. }, kind) = (self, Type::Message(schema));
+        let Self { name, number, depth, out, .. } = self;
+        let kind = Type::Message(schema);
         while array.next_element_seed(Field { name, number, kind, depth, out })?.is_some() {}
         Ok(())
     }
@@ -241,14 +245,18 @@ impl<'de> Visitor<'de> for Field<'_> {
         if self.depth == DEPTH_MAX {
             return Err(Error::custom("a value is nested too deeply"));
         }
-        let (out, depth) = (&mut Vec::new(), self.depth + 1);
+
+        let out = &mut Vec::new();
+        let depth = self.depth + 1;
         while let Some(mut key) = object.next_key::<String>()? {
             key.retain(|character| character != '_');
             match schema.iter().find(|(name, ..)| name.eq_ignore_ascii_case(&key)) {
                 Some(&(name, number, kind)) => {
                     object.next_value_seed(Field { name, number, kind, depth, out })?
                 }
-                None => _ = object.next_value::<IgnoredAny>()?,
+                None => {
+                    object.next_value::<IgnoredAny>()?;
+                }
             }
         }
         self.put_bytes(Some(out))

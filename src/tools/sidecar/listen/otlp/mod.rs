@@ -3,20 +3,6 @@
 //! Generated decoders build the whole tree first, which can take 100 times the size of the request.
 //! This one borrows from the input, so limits apply before memory is spent. The field numbers are
 //! listed with their names in `json`; the tests compare both with `opentelemetry-proto`.
-//!
-//! With an `otlp://` destination, OTLP records keep their resource, scope, schema URLs and all
-//! record fields. The exceptions:
-//!
-//! * Filters, `redact` and configured attributes apply.
-//! * A missing `service.name` or `log.record.uid` is added, and an observed time if both times are
-//!   missing.
-//! * Entity references and ids of the wrong length are omitted. Keys that start with `logdrive.`
-//!   get a `_` prefix.
-//! * A body that must be split, and values below 31 levels of nesting, become strings.
-//!
-//! Other destinations get the resource and scope attributes, `trace_id`, `span_id` and
-//! `event.name`. The scope name is `scope`. With `format=otel` or `ecs` it is the logger, and
-//! attributes keep their types. Traces and metrics get 404 or `UNIMPLEMENTED`.
 
 mod json;
 #[cfg(test)]
@@ -48,17 +34,22 @@ pub(crate) fn decode<E: From<Malformed>>(
     context: RequestContext,
     mut emit: impl FnMut(&Message<'_>) -> Result<(), E>,
 ) -> Result<(), E> {
-    let [mut resource, mut scope, mut own] = [(); 3].map(|()| FieldsBuf::unbounded());
+    let mut resource = FieldsBuf::unbounded();
+    let mut scope = FieldsBuf::unbounded();
+    let mut own = FieldsBuf::unbounded();
     for resource_logs in wire::repeated(request, 1) {
         resource.clear();
         add_resource(&mut resource, resource_logs?, context.model)?;
+
         for scope_logs in wire::repeated(resource_logs?, 2) {
             scope.clear();
             add_scope(&mut scope, scope_logs?, context.model)?;
+
             for bytes in wire::repeated(scope_logs?, 2) {
                 own.clear();
                 let record = LogRecord::parse(bytes?)?;
                 record.add_fields(&mut own, context)?;
+
                 let text = AnyValue::parse(record.body.unwrap_or_default())?.to_text()?;
                 emit(&Message {
                     severity: severity(record.severity_number, record.severity_text)
@@ -100,6 +91,7 @@ fn add_scope(out: &mut FieldsBuf, scope_logs: &[u8], model: Model) -> Result<(),
             add_scalars(out, scope_logs, relay::SCOPE_LOGS)
         });
     }
+
     let name = if model == Model::Typed { "logger" } else { "scope" };
     add_unless_empty(out, name, wire::single(scope, 1)?);
     add_unless_empty(out, "otel.scope.version", wire::single(scope, 2)?);
@@ -135,6 +127,7 @@ fn add_scalars(out: &mut FieldsBuf, message: &[u8], table: &relay::Table) -> Res
             *slot = Some(value);
         }
     }
+
     for &(name, number, wire) in table {
         match (wire, by_number[usize::from(number)]) {
             (_, None | Some(Field::Number(0))) => {}
@@ -200,12 +193,14 @@ impl<'a> LogRecord<'a> {
             add_unless_empty(out, "event.name", self.event_name);
             return Ok(());
         }
+
         nest(out, relay::RECORD_NAME, Kind::Map, |out| {
             if self.nanos().is_none() {
                 out.push(relay::OBSERVED_TIME, Value::Signed(context.now.cast_signed()));
             }
             add_scalars(out, self.encoded, relay::LOG_RECORD)
         })?;
+
         match self.body.map(AnyValue::parse).transpose()? {
             Some(AnyValue::String([_, ..])) => Ok(()),
             body => nest(out, relay::BODY_NAME, Kind::Array, |out| {

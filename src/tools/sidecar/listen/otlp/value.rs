@@ -79,15 +79,19 @@ impl<'a> Value<'a> {
             Self::Bytes(bytes) => out.push(name, value::Value::Bytes(bytes)),
             Self::Array(values) if depth < TYPED_DEPTH_MAX => {
                 nest(out, name, Kind::Array, |out| {
-                    wire::repeated(values, 1)
-                        .try_for_each(|value| Self::parse(value?)?.push(out, b"", depth + 1))
+                    for value in wire::repeated(values, 1) {
+                        Self::parse(value?)?.push(out, b"", depth + 1)?;
+                    }
+                    Ok(())
                 })?
             }
             Self::Map(pairs) if depth < TYPED_DEPTH_MAX => nest(out, name, Kind::Map, |out| {
-                wire::repeated(pairs, 1).try_for_each(|pair| {
-                    let (key, value) = (wire::single(pair?, 1)?, wire::single(pair?, 2)?);
-                    Self::parse(value)?.push(out, key, depth + 1)
-                })
+                for pair in wire::repeated(pairs, 1) {
+                    let key = wire::single(pair?, 1)?;
+                    let value = wire::single(pair?, 2)?;
+                    Self::parse(value)?.push(out, key, depth + 1)?;
+                }
+                Ok(())
             })?,
             _ => out.push(name, value::Value::String(&self.to_text()?)),
         }
@@ -120,6 +124,7 @@ impl Serialize for Nested<'_> {
             Ok(value) if self.depth < DEPTH_MAX => Ok(Nested { value, depth: self.depth + 1 }),
             _ => Err(S::Error::custom(Malformed)),
         };
+
         match self.value.finite() {
             Value::Empty => serializer.serialize_none(),
             Value::String(text) => serializer.serialize_str(&String::from_utf8_lossy(text)),

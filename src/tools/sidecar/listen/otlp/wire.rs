@@ -22,7 +22,10 @@ pub(super) fn fields(
     mut message: &[u8],
 ) -> impl Iterator<Item = Result<(u32, Field<'_>), Malformed>> {
     std::iter::from_fn(move || {
-        (!message.is_empty()).then(|| next_field(&mut message).ok_or(Malformed))
+        if message.is_empty() {
+            return None;
+        }
+        Some(next_field(&mut message).ok_or(Malformed))
     })
 }
 

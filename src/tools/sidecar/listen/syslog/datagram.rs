@@ -42,6 +42,7 @@ impl Datagrams {
         let mut is_active = false;
         let mut timer = interval(DROPS_INTERVAL);
         timer.set_missed_tick_behavior(MissedTickBehavior::Delay);
+
         loop {
             tokio::select! {
                 biased;
@@ -92,10 +93,17 @@ fn admit(bytes: &[u8], peer: Option<IpAddr>, listener: &Listener) {
             "a datagram exceeds 1 MiB; use TCP",
         );
     }
-    let unwrapped = peer.map(|peer| proxy::unwrap_datagram(bytes, peer, listener));
-    let peer = unwrapped.map(|(sender, _)| sender);
-    let bytes = unwrapped.map_or(bytes, |(_, message)| message);
-    let (mut encoder, mut records) = (Encoder::new(listener, peer), Records::default());
+
+    let (peer, bytes) = match peer {
+        Some(peer) => {
+            let (sender, message) = proxy::unwrap_datagram(bytes, peer, listener);
+            (Some(sender), message)
+        }
+        None => (None, bytes),
+    };
+
+    let mut encoder = Encoder::new(listener, peer);
+    let mut records = Records::default();
     encoder.encode(Frame { bytes, is_first: true, is_last: true }, &mut records);
     listener.source.push(records, InputKind::Datagram(encoder.severity));
 }

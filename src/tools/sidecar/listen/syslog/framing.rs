@@ -67,6 +67,7 @@ impl Deframer {
                 return Ok(None);
             }
         }
+
         let end = match self.remaining {
             Some(length) => (length <= input.len()).then_some((length, 0)),
             None => self.find_trailer(input).map(|length| (length, 1)),
@@ -82,11 +83,13 @@ impl Deframer {
             }
             (None, _) => return Ok(None),
         };
+
         let is_last = end.is_some() || incomplete == Incomplete::Finish;
         let frame = Frame { bytes: &input[..length], is_first: !self.is_continued, is_last };
         *input = &input[length + trailer..];
         self.remaining = self.remaining.filter(|_| !is_last).map(|remaining| remaining - length);
-        (self.has_started, self.is_continued) = (true, !is_last);
+        self.has_started = true;
+        self.is_continued = !is_last;
         Ok(Some(frame))
     }
 
@@ -115,11 +118,13 @@ impl Deframer {
         let has_priority = matches!(rest, [b'<', b'0'..=b'9', ..]);
         // `1 o` may be the start of RELP's `1 open`.
         let is_first_count = || !b"open".starts_with(rest) && is_counted(length, rest);
-        self.uses_counts |= has_priority || !self.has_started && is_first_count();
-        self.uses_counts.then(|| {
-            *input = rest;
-            length
-        })
+        self.uses_counts |= has_priority || (!self.has_started && is_first_count());
+        if !self.uses_counts {
+            return None;
+        }
+
+        *input = rest;
+        Some(length)
     }
 
     /// Returns the index of the line feed or NUL that ends the first message in `input`, or `None`
@@ -135,13 +140,16 @@ impl Deframer {
             (0, _) => self.uses_nul,
             (_, rest) => header::priority(rest).is_some(),
         };
+
         let first = || candidates().find(|at| input[*at] == b'\n' || is_certain(at));
         let looks_ahead = self.uses_nul || !self.has_started;
-        let end = match looks_ahead.then(|| candidates().find(is_certain)).flatten() {
+        let certain = if looks_ahead { candidates().find(is_certain) } else { None };
+        let end = match certain {
             Some(at) if input[at] == 0 => at,
             None if self.uses_nul => return None,
             _ => first()?,
         };
+
         // Some senders add a line feed that their count does not include.
         self.uses_counts &= end == 0;
         self.uses_nul = input[end] == 0;
@@ -162,16 +170,16 @@ fn octet_count(input: &[u8]) -> Option<(usize, &[u8])> {
 fn is_counted(length: usize, input: &[u8]) -> bool {
     let starts_count =
         |rest: &[u8]| rest.iter().all(u8::is_ascii_digit) || octet_count(rest).is_some();
-    let Some((message, rest)) = input.split_at_checked(length).filter(|_| length > 0) else {
+    if length == 0 {
         return false;
-    };
-    match message.contains(&b'\n') {
-        false => starts_count(rest),
-        // A line may have that length by chance, so the next count must fit too.
-        true => {
-            octet_count(rest).and_then(|(next, rest)| rest.get(next..)).is_some_and(starts_count)
-        }
     }
+    let Some((message, rest)) = input.split_at_checked(length) else { return false };
+    if !message.contains(&b'\n') {
+        return starts_count(rest);
+    }
+
+    // A line may have that length by chance, so the next count must fit too.
+    octet_count(rest).and_then(|(next, rest)| rest.get(next..)).is_some_and(starts_count)
 }
 
 #[cfg(test)]

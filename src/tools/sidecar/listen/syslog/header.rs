@@ -100,12 +100,14 @@ pub(crate) fn parse(message: &[u8], is_local: bool) -> Parsed<'_> {
     let Some((priority, rest)) = priority(message) else {
         return Parsed { text: message, ..Parsed::default() };
     };
+
     let mut parsed = rfc5424(rest).or_else(|| rfc3164(rest, is_local)).unwrap_or_default();
     parsed.text = parsed.text.strip_prefix("\u{feff}".as_bytes()).unwrap_or(parsed.text);
     if parsed.text.is_empty() {
         parsed.is_header_only = parsed.timestamp.is_some() || !parsed.attributes.is_empty();
         parsed.text = rest;
     }
+
     parsed.priority = Some(priority);
     if let Some(facility) = FACILITIES.get(usize::from(priority >> 3)) {
         parsed.add("facility", facility);
@@ -144,6 +146,7 @@ impl<'a> Parsed<'a> {
             }
             _ => local_time(nanos),
         };
+
         let mut fields = self.fields;
         fields[0] = fields[0].or(host);
         let words = [&fields.map(|field| field.unwrap_or("-"))[..], &self.elements].concat();
@@ -185,10 +188,11 @@ fn rfc5424(input: &[u8]) -> Option<Parsed<'_>> {
     let timestamp = if time == "-" { None } else { Some(Timestamp::rfc3339(time)?) };
     let mut parsed = Parsed { timestamp, ..Parsed::default() };
     for name in FIELDS {
-        let value;
-        (value, rest) = word(rest)?;
+        let (value, after) = word(rest)?;
         parsed.add(name, value);
+        rest = after;
     }
+
     parsed.text = rest;
     match word(rest) {
         Some(("-", text)) => parsed.text = text,
@@ -206,15 +210,19 @@ fn rfc3164(input: &[u8], is_local: bool) -> Option<Parsed<'_>> {
         None => Timestamp::bsd(input.trim_ascii_start())?,
     };
     let mut parsed = Parsed { timestamp: Some(timestamp), text, ..Parsed::default() };
+
     // Cisco ends the header with a colon, after the time or after the hostname.
     let has_ended = input[..input.len() - text.len()].ends_with(b": ");
-    if let Some((host, rest)) =
-        word(text).filter(|(host, rest)| is_hostname(host) && !rest.is_empty())
-        && (!(is_local || has_ended) || tag(rest).is_some())
+    let expects_host = !is_local && !has_ended;
+    if let Some((host, rest)) = word(text)
+        && is_hostname(host)
+        && !rest.is_empty()
+        && (expects_host || tag(rest).is_some())
     {
         parsed.add("host", host);
         parsed.text = rest;
     }
+
     if let Some((app, process, rest)) = tag(parsed.text) {
         parsed.add("app", app);
         parsed.add("procid", process);
@@ -264,15 +272,16 @@ fn element(input: &[u8]) -> Option<(&str, Vec<Attribute<'_>>, &[u8])> {
     let is_legal = |byte: u8| byte.is_ascii_graphic() && !b"=]\"".contains(&byte);
     let name = |input| span(input, NAME_BYTES_MAX, is_legal).filter(|(name, _)| !name.is_empty());
     let (id, mut rest) = name(input.strip_prefix(b"[")?)?;
+
     let mut parameters = Vec::new();
     while parameters.len() < PARAMETERS_MAX {
         if let Some(rest) = rest.trim_ascii_start().strip_prefix(b"]") {
             return Some((id, parameters, rest));
         }
         let (key, quoted) = name(rest.strip_prefix(b" ")?.trim_ascii_start())?;
-        let value;
-        (value, rest) = unquote(quoted.strip_prefix(b"=\"")?)?;
+        let (value, after) = unquote(quoted.strip_prefix(b"=\"")?)?;
         parameters.push(Attribute::new(format!("{id}.{key}"), value));
+        rest = after;
     }
     None
 }

@@ -1,30 +1,7 @@
 //! Syslog over TCP, TLS, RELP, UDP and Unix datagram sockets.
 //!
-//! `framing`, `relp` and `header` work on bytes and do no I/O.
-//!
-//! RFC 5424 and RFC 3164 are accepted with octet counting, LF or NUL framing. Valid header fields
-//! become `host`, `app`, `procid`, `msgid`, `facility` and, for structured data, `ID.NAME`.
-//! Everything else stays in the message; `raw = true` keeps the header there too. `peer` is the
-//! sender's IP address, which also replaces a remote sender's missing hostname.
-//!
-//! An RFC 3164 time usually has neither zone nor year. Set the listener's `timezone` to that of its
-//! senders (default: `"local"`), or `timestamp = "none"` to use the time of arrival. The rules of
-//! `sidecar::time` apply, and a time without a year must be from the last 30 days. A message with
-//! an uncertain time gets its time of arrival, causes a warning and counts in
-//! `syslog_unparsed_timestamps_total`. A time that is not used becomes the attribute `header_time`.
-//!
-//! A message without a priority gets the severity of its text. If such a message starts with a
-//! number, that is read as an octet count only after another counted message, or if it is the exact
-//! length of the connection's first message.
-//!
-//! A Unix socket is writable for all users unless you set `socket_mode = "0660"`. Only a stale
-//! socket at its path is replaced.
-//!
-//! Behind a load balancer, set `proxy_protocol = true` in the listener's section. Each TCP
-//! connection must then start with a PROXY protocol header, before any TLS. The header has version
-//! 1 or 2 and at most 4 KiB, and is optional for a UDP datagram. `peer` is the address in that
-//! header, so let only the load balancer reach the port. Without the option, such a header is
-//! removed and causes a warning.
+//! `framing`, `relp` and `header` work on bytes and do no I/O. The [`Encoder`] here turns their
+//! results into records, by the rules in `docs/sidecar-reference.md`.
 
 mod datagram;
 pub(crate) mod framing;
@@ -87,12 +64,14 @@ impl<'a> Encoder<'a> {
     /// it is unreliable, or `timestamp = "none"` is set. A timestamp that is not used is kept as
     /// the `header_time` attribute.
     fn time_of(&mut self, parsed: &mut header::Parsed<'_>) -> Option<u64> {
-        let (timestamp, source) = (parsed.timestamp?, &self.listener.source);
+        let timestamp = parsed.timestamp?;
+        let source = &self.listener.source;
         if let Some(zone) = &self.listener.zone {
             let time = timestamp.resolve(zone, &mut self.previous, source.clock.wall_nanos());
             if time.is_some() {
                 return time;
             }
+
             source.unparsed_times.add(1);
             let text = String::from_utf8_lossy(timestamp.text);
             source.warn(
@@ -103,32 +82,38 @@ impl<'a> Encoder<'a> {
                 ),
             );
         }
+
         parsed.attributes.push(Attribute::new("header_time", timestamp.text));
         None
     }
 
     fn encode(&mut self, frame: Frame<'_>, records: &mut Records) {
         let source = &self.listener.source;
-        let (mut text, mut attributes) = (frame.bytes, Vec::new());
+        let mut text = frame.bytes;
         while frame.is_last
             && let [rest @ .., b'\n' | b'\r' | 0] = text
         {
             text = rest;
         }
+
+        let mut attributes = Vec::new();
         if frame.is_first {
             if text.is_empty() && frame.is_last {
                 return;
             }
+
             let mut parsed = header::parse(text, self.peer.is_none());
             self.severity =
                 parsed.priority.map_or_else(|| severity_of(text), settings::severity_of_priority);
             self.wall_nanos =
                 self.time_of(&mut parsed).unwrap_or_else(|| source.clock.wall_nanos());
             self.next_part = (!frame.is_last).then_some(1);
+
             if source.policy.limits.is_syslog {
                 let host = self.peer.as_deref().filter(|_| self.needs_host);
                 self.relayed = parsed.relay_attribute(host, self.wall_nanos);
             }
+
             attributes = parsed.attributes;
             if !self.listener.config.raw {
                 text =
@@ -137,6 +122,7 @@ impl<'a> Encoder<'a> {
         } else if self.next_part.is_none() {
             return;
         }
+
         attributes.extend(self.relayed.clone());
         if let Some(peer) = &self.peer {
             if self.needs_host && attributes.iter().all(|one| one.name != "host") {
@@ -144,6 +130,7 @@ impl<'a> Encoder<'a> {
             }
             attributes.push(Attribute::new("peer", peer.as_bytes()));
         }
+
         let message = Message {
             severity: self.severity,
             wall_nanos: self.wall_nanos,

@@ -61,6 +61,7 @@ pub(in crate::tools::sidecar::listen) async fn accept(
     // A plain sender may stay silent for as long as it likes.
     let has_handshake = is_required || listener.config.tls_certificate.is_some();
     let limit = if has_handshake { HANDSHAKE_TIMEOUT } else { Duration::MAX };
+
     match listener.until_drained(timeout(limit, read(socket, is_required))).await? {
         Ok(Ok(Some(header))) => return Some(header.sender(peer, listener)),
         Ok(Ok(None)) => return Some(peer),
@@ -78,6 +79,7 @@ pub(in crate::tools::sidecar::listen) async fn accept(
 async fn read(socket: &mut TcpStream, is_required: bool) -> io::Result<Option<Header>> {
     // An idle connection must not hold a buffer.
     socket.peek(&mut [0]).await?;
+
     let mut buffer = vec![0; HEADER_BYTES_MAX];
     let mut consumed = 0;
     loop {
@@ -85,6 +87,7 @@ async fn read(socket: &mut TcpStream, is_required: bool) -> io::Result<Option<He
         if end == 0 {
             return Ok(None);
         }
+
         match Header::parse(&buffer[..end]) {
             Ok(header) => {
                 socket.read_exact(&mut buffer[..header.bytes.saturating_sub(consumed)]).await?;

@@ -63,6 +63,8 @@ impl Session {
                     None => return Ok(None),
                 }
             };
+
+            // Skip the data of any other command, and respond at the trailer.
             let skipped = header.length.min(input.len());
             header.length -= skipped;
             *input = &input[skipped..];

@@ -45,12 +45,14 @@ pub(in crate::tools::sidecar::listen) async fn serve(
         memory: listener.context.fragments.reservation(),
         last: 0,
     };
+
     let result = connection.run(stream).await;
     if let Err(error) = &result
         && error.kind() == io::ErrorKind::InvalidData
     {
         listener.source.refuse(Refusal::Malformed, peer, error);
     }
+
     connection.finish().await;
     if result.is_err() {
         return false;
@@ -81,9 +83,11 @@ impl Connection<'_> {
             if count == 0 {
                 break;
             }
-            if std::mem::take(&mut is_new) && first == TLS_RECORD {
+            if is_new && first == TLS_RECORD {
                 return Err(invalid("the sender uses TLS; set `tls_certificate` and `tls_key`"));
             }
+            is_new = false;
+
             self.pending.reserve_exact(count);
             self.pending.extend_from_slice(&first[..count]);
             self.read_turn(stream).await?;
@@ -99,9 +103,11 @@ impl Connection<'_> {
         let source = &self.listener.source;
         source.queue.resumption_of(source.policy.stream).await;
         let mut buffer = self.listener.context.take_turn().await;
+
         buffer.clone_from(&self.pending);
         buffer.reserve(TURN_BYTES as usize);
         let mut available = stream.take(TURN_BYTES);
+        // Read until the stream would block.
         let read = loop {
             tokio::select! {
                 biased;
@@ -111,6 +117,7 @@ impl Connection<'_> {
                 () = std::future::ready(()) => break Ok(()),
             }
         };
+
         let mut input = &buffer[..];
         self.queue(&mut input, Incomplete::Keep)?;
         if input.len() > PENDING_BYTES_MAX || !self.reserve(input.len()) {
@@ -144,6 +151,7 @@ impl Connection<'_> {
         if !memory.try_resize(responses.len().saturating_sub(RESPONSE_BYTES)) {
             return Err(invalid("too many unacknowledged RELP messages; lower `windowSize`"));
         }
+
         self.listener.confirmation_of(self.last).await;
         let write = async {
             stream.write_all(responses.as_bytes()).await?;

@@ -30,6 +30,7 @@ pub(super) fn of(line: &[u8], default: Severity) -> Option<Severity> {
 
 /// Returns the severity of a glog line, which starts with a level letter and the date, as in
 /// `E1223 10:00:00` or `E20261223 10:00:00`.
+// Out of line, to keep `of` small.
 #[inline(never)]
 fn glog(line: &[u8]) -> Option<Severity> {
     let (digits, [b' ', _, _, b':', ..]) = split_digits(&line[1..]) else { return None };
@@ -59,6 +60,7 @@ fn cups(letter: u8) -> Option<Severity> {
 
 /// Returns the severity that a letter states in `rest`, which follows a time and may start with its
 /// zone. Telegraf writes `E! text`, and MongoDB before 4.4 `E  NETWORK  [conn1] text`.
+// Out of line, to keep `of` small.
 #[inline(never)]
 fn letter(rest: &[u8]) -> Option<Severity> {
     let mut words = rest.split(|byte| *byte == b' ');
@@ -67,6 +69,7 @@ fn letter(rest: &[u8]) -> Option<Severity> {
     if let Some(letter) = level.strip_suffix(b"!") {
         return mongodb(letter);
     }
+
     let severity = mongodb(level)?;
     let mut words = words.filter(|word| !word.is_empty());
     let component = words.next()?;
@@ -76,6 +79,7 @@ fn letter(rest: &[u8]) -> Option<Severity> {
 
 /// Returns the severity of a Redis log line. The symbol after the time is the level, such as the
 /// `#` in `7:M 23 Dec 2026 10:00:00.000 # text`.
+// Out of line, to keep `of` small.
 #[inline(never)]
 fn redis(line: &[u8]) -> Option<Severity> {
     let [b':', b'M' | b'S' | b'C' | b'X', b' ', rest @ ..] = split_digits(line).1 else {
@@ -113,6 +117,7 @@ fn after_time(rest: &[u8], line: &[u8], default: Severity) -> Option<Severity> {
 /// The client's user and database names precede the level. Except in `csvlog` they are not quoted,
 /// so a client could choose a name that looks like a level. The highest level found is therefore
 /// used.
+// Out of line, to keep `of` small.
 #[inline(never)]
 fn postgres(rest: &[u8], line: &[u8], default: Severity) -> Option<Severity> {
     match ZoneSuffix::parse(rest) {

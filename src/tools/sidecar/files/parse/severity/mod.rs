@@ -3,30 +3,7 @@
 //! An attacker who could lower a record's severity could make `severity_min` drop it. A level that
 //! might be part of the message therefore never lowers the severity below the default.
 //!
-//! The effect of a level depends on its position:
-//!
-//! * The level field of JSON or logfmt:
-//!   * Example: `level=warn`, `"level":"ERROR+4"`.
-//!   * Effect: Sets the severity.
-//! * The place that glog, PostgreSQL, MongoDB, Redis, Telegraf, CUPS or PHP uses:
-//!   * Example: `E1223`, `PHP Fatal error:`.
-//!   * Effect: Sets it.
-//! * In the first 128 bytes, after only a time, numbers, dotted names, columns and bracketed
-//!   fields:
-//!   * Example: `10:00:00 [main] DEBUG`.
-//!   * Effect: Sets it.
-//! * After a syslog tag, an IP address or one word; after two if a colon, brackets or padding set
-//!   it off:
-//!   * Example: `10:00:00 shop ERROR`.
-//!   * Effect: Can only raise it above `severity`.
-//! * In a sentence, a URL, quotes or an access log's user name:
-//!   * Example: `Invalid user DEBUG`.
-//!   * Effect: None.
-//!
-//! A numeric level is read on the scale of pino and Bunyan, or in GELF on that of syslog. It can
-//! lower the severity only if the line is recognized as one of those formats. In other lines, a
-//! level name beside the number can raise the severity. If your pattern has more words before the
-//! level, put them in brackets.
+//! The tables of positions, fields and numeric scales are in `docs/sidecar-reference.md`.
 
 mod formats;
 mod text;
@@ -71,13 +48,17 @@ pub(crate) fn of(line: &[u8], default: Severity) -> Option<Severity> {
 #[inline]
 fn of_text(line: &[u8], default: Severity) -> Option<Severity> {
     let severity = text::of(line, default)?;
-    let Some(log) = (severity != default).then(|| AccessLog::of(line)).flatten() else {
+    if severity == default {
         return Some(severity);
-    };
+    }
+
+    // The name that was found may be an access log's user name.
+    let Some(log) = AccessLog::of(line) else { return Some(severity) };
     let severity = text::of(&line[..log.user.start], default)?;
     Some(if log.has_address { severity } else { severity.max(default) })
 }
 
+// Out of line, because `of` is inlined into the path of every text line.
 #[inline(never)]
 fn of_object(members: Members<'_>, line: &[u8], default: Severity) -> Option<Severity> {
     let mut level = Level::default();
@@ -102,6 +83,7 @@ fn of_object(members: Members<'_>, line: &[u8], default: Severity) -> Option<Sev
                 }
             }
         }
+
         if level.name.is_some_and(|name| name.rank == 0) {
             break;
         }
@@ -177,8 +159,10 @@ impl<'a> Level<'a> {
                 (Some(if is_certain { severity } else { default }), None)
             }
             (Some(name), Some(number)) => {
-                let is_named = (name.rank, name.member.index) < (number.rank, number.member.index)
-                    || name.severity >= number.severity && !is_known_scale(line);
+                let name_precedes =
+                    (name.rank, name.member.index) < (number.rank, number.member.index);
+                let is_named =
+                    name_precedes || (name.severity >= number.severity && !is_known_scale(line));
                 let (used, unused) = if is_named { (name, number) } else { (number, name) };
                 (Some(used.severity), Some(unused.member))
             }
@@ -230,11 +214,13 @@ fn of_any_name(name: &[u8]) -> Option<Severity> {
     let lower = lower.get_mut(..name.len())?;
     lower.copy_from_slice(name);
     lower.make_ascii_lowercase();
+
     // OpenTelemetry divides each level into four, as in `ERROR2`.
     let lower = match &*lower {
         [name @ .., b'2'..=b'4'] if OTEL_NAMES.contains(&name) => name,
         name => name,
     };
+
     Some(match lower {
         b"trace" | b"trac" | b"trce" | b"finest" | b"finer" | b"verbose" | b"vrb" => {
             Severity::Trace

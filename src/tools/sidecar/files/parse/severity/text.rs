@@ -74,11 +74,13 @@ struct Header {
 pub(super) fn of(line: &[u8], default: Severity) -> Option<Severity> {
     let is_logfmt = line.iter().find(|byte| !byte.is_ascii_lowercase()) == Some(&b'=');
     let limit = line.len().min(if is_logfmt { LOGFMT_BYTES_MAX } else { SEARCH_BYTES });
+
     let mut at = 0;
     while at < limit {
         let start = SEARCHER.as_ref()?.find_in(line, (at..limit).into())?.start();
         at = start + line[start..].iter().take_while(|byte| is_word(**byte)).count();
         let before = &line[..start];
+
         // Fast path: `level=` with the default severity, outside quotes, needs no further checks.
         if before.ends_with(b" level=")
             && of_name(&line[start..at]) == Some(default)
@@ -87,6 +89,7 @@ pub(super) fn of(line: &[u8], default: Severity) -> Option<Severity> {
         {
             return Some(default);
         }
+
         if let [name @ .., b'='] | [name @ .., b'=', b'"'] = before {
             if ends_with_field(name) {
                 return of_logfmt(line, limit, default);
@@ -107,6 +110,7 @@ fn of_word(line: &[u8], span: Range<usize>, default: Severity) -> Option<Severit
     let (before, after) = (without_colour(&line[..span.start]), &line[span.end..]);
     let word = &line[span.clone()];
     let severity = of_name(word)?;
+
     if let Some((before, severity)) = php(before, severity, after) {
         return confirm(line, before.len(), Marker::Delimited, severity, default);
     }
@@ -208,7 +212,7 @@ fn confirm(
     // The default severity needs no check, unless accepting it would hide a level after a quoted
     // value.
     let is_harmless = severity == default && memchr::memchr(b'=', &line[..start]).is_none();
-    if is_harmless || marker != Marker::Suffix && is_plain_header(&line[..start]) {
+    if is_harmless || (marker != Marker::Suffix && is_plain_header(&line[..start])) {
         return Some(severity);
     }
     confirm_by_tokens(line, start, marker, severity, default)
@@ -218,7 +222,9 @@ fn confirm(
 /// bracketed fields, and no IP address. This fast path accepts most log headers without the cost of
 /// [`Header::before`].
 fn is_plain_header(text: &[u8]) -> bool {
-    let (mut is_bracketed, mut dots, mut colons) = (false, 0, 0);
+    let mut is_bracketed = false;
+    let mut dots = 0;
+    let mut colons = 0;
     for byte in after_iso_time(text).unwrap_or(text) {
         match byte {
             b'0'..=b'9' | b' ' | b'-' => {}
@@ -230,9 +236,13 @@ fn is_plain_header(text: &[u8]) -> bool {
             _ => return false,
         }
     }
-    dots < 3 && colons < 4 && (colons < 2 || !text.windows(2).any(|pair| pair == b"::"))
+
+    let may_be_ipv4 = dots >= 3;
+    let may_be_ipv6 = colons >= 4 || (colons >= 2 && text.windows(2).any(|pair| pair == b"::"));
+    !may_be_ipv4 && !may_be_ipv6
 }
 
+// Out of line, because `confirm` is always inlined and seldom needs it.
 #[inline(never)]
 fn confirm_by_tokens(
     line: &[u8],
@@ -248,29 +258,38 @@ fn confirm_by_tokens(
         (Marker::Bare, true) | (_, false) => 1,
         (_, true) => WORDS_MAX,
     };
-    let is_certain = header.words == 0
-        && !header.has_tag
-        && !header.may_be_user_text
-        && marker != Marker::Suffix;
-    (header.words <= words_max).then_some(if is_certain { severity } else { severity.max(default) })
+
+    if header.words > words_max {
+        return None;
+    }
+
+    let may_be_message = header.words > 0 || header.has_tag || header.may_be_user_text;
+    let is_certain = !may_be_message && marker != Marker::Suffix;
+    Some(if is_certain { severity } else { severity.max(default) })
 }
 
 /// Returns the severity from a logfmt pair such as `level=warn` in the first `limit` bytes of
 /// `line`. A match inside the value of another pair does not count.
+// Out of line, to keep the search loop of `of` small.
 #[inline(never)]
 fn of_logfmt(line: &[u8], limit: usize, default: Severity) -> Option<Severity> {
     let mut has_only_pairs = true;
     let mut tokens = Tokens::of(line).take_while(|token| line.len() - token.onward.len() < limit);
-    let (key, value) = tokens.find_map(|token| {
-        let value = token.value();
-        has_only_pairs &= value.is_some();
-        value.filter(|_| is_field(token.text)).map(|value| (token, value))
-    })?;
+    let (key, value) = loop {
+        let token = tokens.next()?;
+        match token.value() {
+            Some(value) if is_field(token.text) => break (token, value),
+            Some(_) => {}
+            None => has_only_pairs = false,
+        }
+    };
+
     let is_name = |byte: &&u8| is_word(**byte) || matches!(byte, b'+' | b'-');
     let level = |value: &[u8]| of_value(&value[..value.iter().take_while(is_name).count()]);
     if !has_only_pairs {
         return confirm(line, line.len() - key.onward.len(), Marker::Field, level(value)?, default);
     }
+
     let first = rank(key.text).zip(level(value));
     if let Some((0, severity)) = first {
         return Some(severity);
@@ -282,6 +301,7 @@ fn of_logfmt(line: &[u8], limit: usize, default: Severity) -> Option<Severity> {
 
 /// Returns the severity of a line in which a JSON object follows a text header. `level` is the
 /// offset in `line` of the value of the object's level field.
+// Out of line, to keep the search loop of `of` small.
 #[inline(never)]
 fn of_embedded_json(line: &[u8], level: usize, default: Severity) -> Option<Severity> {
     let start = memchr::memchr(b'{', &line[..level])?;
@@ -294,7 +314,8 @@ impl Header {
     /// `None` if that name cannot be the line's level, because it is in a sentence, a URL, quotes,
     /// a logfmt value or a later line.
     fn before(line: &[u8], end: usize) -> Option<Self> {
-        let (mut header, mut tokens) = (Self::default(), Tokens::of(line));
+        let mut header = Self::default();
+        let mut tokens = Tokens::of(line);
         loop {
             let token = tokens.next()?;
             let start = line.len() - token.onward.len();
@@ -306,7 +327,8 @@ impl Header {
                 }
                 header.may_be_user_text |= header.fields > 0;
             }
-            let is_url = token.text.starts_with(b"/") && !token.is_bracketed
+
+            let is_url = (token.text.starts_with(b"/") && !token.is_bracketed)
                 || token.text.iter().any(|byte| matches!(byte, b'?' | b'&'))
                 || token.text.windows(2).any(|pair| pair == b"//");
             if is_url && start < end {
@@ -315,10 +337,12 @@ impl Header {
             if start + token.text.len() > end {
                 return Some(header);
             }
+
             if let Some((_, rest)) = RawTimestamp::parse(token.onward) {
                 // After a tag, the program's own header begins.
                 header.may_be_user_text |= header.has_tag;
-                (header.has_time, header.has_tag) = (true, header.has_tag && header.words > 0);
+                header.has_time = true;
+                header.has_tag &= header.words > 0;
                 tokens.resume(rest);
             } else if !header.has_time && token.has_time_of_day() {
                 header.has_time = true;
@@ -326,7 +350,9 @@ impl Header {
             } else if token.value().is_none() {
                 header.add(&token);
             }
-            if header.words > if header.has_time { WORDS_MAX } else { 1 } {
+
+            let words_max = if header.has_time { WORDS_MAX } else { 1 };
+            if header.words > words_max {
                 return None;
             }
         }
@@ -339,14 +365,16 @@ impl Header {
             Some(_) if self.has_tag => self.words += 1,
             // The word before a tag is the hostname.
             _ if self.has_time && self.words <= 1 && is_tag(token) => {
-                (self.has_tag, self.words) = (true, 0);
+                self.has_tag = true;
+                self.words = 0;
             }
             None => self.may_be_user_text |= is_address(token.text),
             Some(word) if !self.has_time && (word.len() == 1 || is_weekday(word)) => {}
             Some(_) if self.words == 0 && token.ends_column() => {}
             Some(word) if word.iter().all(u8::is_ascii_uppercase) => self.may_be_user_text = true,
             Some(_) => {
-                (self.words, self.is_labelled) = (self.words + 1, token.text.ends_with(b":"))
+                self.words += 1;
+                self.is_labelled = token.text.ends_with(b":");
             }
         }
     }
