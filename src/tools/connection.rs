@@ -44,10 +44,12 @@ impl Probe<'_> {
             if let Some(event) = session.poll_event() {
                 return Ok(event);
             }
+
             self.await_other_party(connection, session)?;
             while let Some(transmit) = session.poll_transmit() {
                 connection.write(&transmit.head)?;
             }
+
             let bytes = connection.read().map_err(|error| self.mismatch(error))?;
             if bytes.is_empty() {
                 return Err(self.mismatch("the server closed the connection"));
@@ -76,6 +78,7 @@ impl Probe<'_> {
         if cause.contains("; ") {
             return cause.into();
         }
+
         let protocol = self.settings.target.scheme.protocol;
         let is_silent = cause.starts_with(TIMED_OUT);
         let otherwise = if is_silent { "the server may be overloaded; if it is not, " } else { "" };

@@ -39,6 +39,7 @@ impl Broker {
         // The handshake is the same as a producer's.
         let mut session = probe.settings.connect()(probe.connection_info(&connection)?)?;
         while !matches!(probe.next_event(&mut connection, &mut *session)?, Event::Ready) {}
+
         let mut broker = Self {
             connection,
             timeout: probe.settings.session.request_timeout,
@@ -86,8 +87,10 @@ impl Broker {
         head.encode(&mut writer);
         encode(version, &mut writer);
         writer.finish(0)?;
+
         self.connection.set_timeout(self.timeout);
         self.connection.write(&request)?;
+
         let mut frames = FrameBuffer::new(RESPONSE_BYTES_MAX);
         loop {
             self.connection.set_timeout(self.timeout);
@@ -97,6 +100,7 @@ impl Broker {
             }
             frames.push(&bytes);
             let Some(frame) = frames.next_frame()? else { continue };
+
             let mut reader = Reader::new(frame);
             if header::decode_correlation_id(&mut reader)? != self.correlation_id {
                 return Err("the response belongs to another request".into());

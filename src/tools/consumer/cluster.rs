@@ -64,6 +64,7 @@ impl Cluster {
         let mut credentials = CredentialReloader::start(settings, poller.waker())?;
         let mut bootstrap = Hosts::new(settings);
         bootstrap.start(settings, poller.waker());
+
         let mut is_listed = settings.transport.discovery == Discovery::Hosts;
         loop {
             credentials.poll(clock.moment());
@@ -73,6 +74,7 @@ impl Cluster {
                 let connections = HashMap::new();
                 return Ok(Self { settings, clock, credentials, bootstrap, connections });
             }
+
             if credentials.failures() > 0 {
                 return Err(credentials.last_failure().into());
             }
@@ -122,12 +124,14 @@ impl Cluster {
             // A broker may end a session, or deny its requests, once its token has expired.
             self.connections.clear();
         }
+
         let failed = |cause| Failure::Retriable(format!("{endpoint}: {cause}"));
         let mut broker = match self.connections.remove(endpoint) {
             Some(broker) => broker,
             None => self.connect(endpoint).map_err(failed)?,
         };
         let response = broker.call(request).map_err(failed)?;
+
         if self.connections.len() >= CONNECTIONS_MAX {
             self.connections.clear();
         }
@@ -147,6 +151,7 @@ impl Cluster {
         let mut endpoints = Vec::from_iter(bootstrap.chain(known));
         endpoints.sort_by_cached_key(|it| (!self.connections.contains_key(it), it.clone()));
         endpoints.dedup();
+
         let mut causes = Vec::new();
         for endpoint in endpoints {
             match self.call(&endpoint, request) {
@@ -162,18 +167,20 @@ impl Cluster {
         let keyring = self.credentials.keyring().ok_or("there is no token")?;
         let server = (endpoint.name.0.as_str(), endpoint.name.1);
         let timeout = CONNECT_TIMEOUT.min(settings.session.request_timeout);
-        let mut causes = Vec::new();
         let proxy = settings.proxy.route.proxy_for(server.0, server.1);
         let addresses = match endpoint.address {
             Some(address) => vec![address],
             None => proxy.unwrap_or(server).to_socket_addrs()?.collect(),
         };
+
+        let mut causes = Vec::new();
         for address in addresses {
             match Broker::connect(&Probe { settings, keyring, server, address, timeout }) {
                 Ok(broker) => return Ok(broker),
                 Err(cause) => causes.push(cause.to_string()),
             }
         }
+
         // They may have expired.
         self.credentials.reload_soon();
         causes.dedup();

@@ -52,9 +52,10 @@ impl<'a> Kafka<'a> {
         let header = record.headers().find(|(name, _)| *name == TOPICS_HEADER);
         let Some((_, Some(names))) = header else { return Relevance::Unstated };
         let is_read = |name: &[u8]| self.topics.iter().any(|it| it.topic.as_bytes() == name);
-        match names.split(|byte| *byte == b',').any(is_read) {
-            true => Relevance::TheseTopics,
-            false => Relevance::OtherTopics,
+        if names.split(|byte| *byte == b',').any(is_read) {
+            Relevance::TheseTopics
+        } else {
+            Relevance::OtherTopics
         }
     }
 }

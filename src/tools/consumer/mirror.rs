@@ -60,7 +60,9 @@ impl Mirrors {
             if let Some(current) = current.as_mut().filter(|it| it.record_count > 0) {
                 current.first_record = current.first_record.saturating_add(1);
                 current.record_count -= 1;
-                continued += u32::from(!has_own);
+                if !has_own {
+                    continued += 1;
+                }
             }
         }
 

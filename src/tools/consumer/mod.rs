@@ -164,6 +164,7 @@ impl Source for Consumer {
             let position = self.positions[index];
             let read = self.attempt(position.topic, |topic| topic.read(position.partition))?;
             let Some(pieces) = read else { continue };
+
             let partition = &self.topics[position.topic].partitions[position.partition];
             if partition.needs_fetch() {
                 self.turns.push(Reverse((partition.reached_ms().max(time), index)));

@@ -196,6 +196,7 @@ impl Partition {
             // Nothing else confirms where the batch ends.
             checksum?;
         }
+
         let end = header.base_offset.saturating_add(offsets);
         if end <= self.next {
             return Ok(());
@@ -218,12 +219,14 @@ impl Partition {
             self.pieces.push(Piece::Damaged(end.cast_unsigned()));
             return Ok(());
         }
+
         if header.attributes & CONTROL == 0 && header.record_count > 0 {
             self.note_time(&header);
             if header.attributes & LOG_APPEND_TIME != 0 {
                 header.max_timestamp = latest_record_ms(&header, body);
             }
             self.note_lateness(&header, bytes.len());
+
             let mut restored = None;
             if !is_compacted && !self.is_of_receiver {
                 restored = self.mirrors.restore(&header, body, Part::All);
@@ -231,6 +234,7 @@ impl Partition {
             let (header, bytes) = restored.unwrap_or_else(|| (header, bytes.to_vec()));
             self.push(header, bytes);
         }
+
         if is_compacted && !self.is_of_receiver {
             self.notice_removal();
         }

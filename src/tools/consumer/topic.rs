@@ -129,6 +129,7 @@ impl Topic {
             Some(_) => start.after(RECEIVER_RETRY_TIME),
             None => clock.moment().after(self.timeout),
         });
+
         let mut backoff = BACKOFF_MIN;
         while let Err(Failure::Retriable(cause)) = &outcome {
             if deadline.is_some_and(|deadline| clock.moment() >= deadline) {
@@ -140,6 +141,7 @@ impl Topic {
                 stdio::remark(format_args!("logdrive: {error}; still trying"));
                 deadline = None;
             }
+
             std::thread::sleep(backoff);
             backoff = BACKOFF_MAX.min(2 * backoff);
             outcome = self.refresh_metadata().and_then(|()| attempt(self));
@@ -162,22 +164,26 @@ impl Topic {
         let response =
             self.cluster.borrow_mut().call_any(self.brokers.values().cloned(), &request)?;
         let found = metadata::Response::decode(response.version, &mut Reader::new(&response.body))?;
+
         let topic = found.topics.first().ok_or_else(omitted)?;
         Failure::check(topic.error)?;
         if topic.partitions.is_empty() {
             return Err(omitted());
         }
+
         if self.id == NO_TOPIC_ID {
             self.id = topic.id;
         } else if topic.id != self.id && topic.id != NO_TOPIC_ID {
             return Err(Failure::Fatal("it was recreated while it was read".to_owned()));
         }
+
         self.brokers.clear();
         for broker in &found.brokers {
             if let Ok(port) = broker.port.try_into() {
                 self.brokers.insert(broker.node_id, Endpoint::new(broker.host.to_owned(), port));
             }
         }
+
         // A broker with stale metadata may not know all partitions.
         self.leaders = vec![-1; topic.partitions.len().max(self.leaders.len())];
         for partition in &topic.partitions {
@@ -235,6 +241,7 @@ impl Topic {
         for index in indices.clone() {
             by_leader.entry(self.leader(index)?).or_default().push((index as i32, time));
         }
+
         let mut offsets = HashMap::new();
         for (leader, partitions) in by_leader {
             let wanted = list_offsets::TopicWanted { name: &self.name, partitions };
@@ -273,6 +280,7 @@ impl Topic {
         };
         let response = self.cluster.borrow_mut().call(&leader, &request)?;
         let found = wire::decode_fetch(response.version, &mut Reader::new(&response.body))?;
+
         Failure::check(found.error)?;
         for fetched in found.partitions {
             let index = fetched.index as usize;
@@ -287,6 +295,7 @@ impl Topic {
             };
             outcome.map_err(|it| it.in_partition(index))?;
         }
+
         if let Ok(throttle_ms @ 1..) = u64::try_from(found.throttle_ms) {
             std::thread::sleep(Duration::from_millis(throttle_ms).min(self.timeout));
         } else if self.partitions[due].next_offset() == offset {

@@ -60,6 +60,7 @@ pub fn encode_list_offsets(
     if version >= 2 {
         writer.i8(READ_UNCOMMITTED);
     }
+
     writer.length(Some(1));
     writer.string(topic.name);
     writer.array(&topic.partitions, |writer, (index, time)| {
@@ -103,6 +104,7 @@ pub fn encode_fetch(request: &fetch::Request<'_>, version: i16, writer: &mut Wri
         writer.i32(NO_SESSION);
         writer.i32(NO_EPOCH);
     }
+
     writer.array(&request.topics, |writer, topic| {
         writer.string(topic.name);
         writer.array(&topic.partitions, |writer, partition| {
@@ -117,6 +119,7 @@ pub fn encode_fetch(request: &fetch::Request<'_>, version: i16, writer: &mut Wri
             writer.i32(partition.bytes_max);
         });
     });
+
     if version >= 7 {
         let forgotten_topics = 0;
         writer.length(Some(forgotten_topics));
@@ -134,6 +137,7 @@ pub fn decode_fetch<'a>(
         error = reader.i16()?.into();
         let _session_id = reader.i32()?;
     }
+
     let partitions = decode_partitions(reader, |reader| {
         let index = reader.i32()?;
         let error = reader.i16()?.into();

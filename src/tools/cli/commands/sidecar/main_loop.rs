@@ -25,8 +25,10 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// Runs `setup` until SIGTERM or SIGINT.
 pub(super) fn run(setup: Setup, arguments: &Arguments) -> Result<Outcome, Box<dyn Error>> {
     // Handlers come first, so that a signal during start-up also ends in a clean shutdown.
-    let (stop, hangup) = (delivery::stop_flag()?, Arc::new(AtomicBool::new(false)));
+    let stop = delivery::stop_flag()?;
+    let hangup = Arc::new(AtomicBool::new(false));
     signal_hook::flag::register(SIGHUP, hangup.clone())?;
+
     let mut loaded = arguments.config.as_deref().and_then(modified);
     let mut running = Running::start(setup)?;
     let mut orphans = OrphanRecovery::new();
@@ -35,6 +37,7 @@ pub(super) fn run(setup: Setup, arguments: &Arguments) -> Result<Outcome, Box<dy
         metrics::serve_beside(address, move || view::page(&view.lock()))?;
     }
     service::notify_ready();
+
     let clock = Clock::start();
     let mut retry_at = clock.moment();
     let mut refusal = None;
@@ -43,9 +46,11 @@ pub(super) fn run(setup: Setup, arguments: &Arguments) -> Result<Outcome, Box<dy
         thread::sleep(POLL_INTERVAL);
         running.poll();
         orphans.poll(&running.clients());
+
         let current = arguments.config.as_deref().and_then(modified);
+        let has_changed = current.is_some() && current != loaded;
         // Relaxed: as above.
-        if hangup.swap(false, Ordering::Relaxed) || current.is_some() && current != loaded {
+        if hangup.swap(false, Ordering::Relaxed) || has_changed {
             loaded = current;
             refusal = reload(&mut running, arguments, None);
         } else if clock.moment() >= retry_at {
@@ -56,6 +61,7 @@ pub(super) fn run(setup: Setup, arguments: &Arguments) -> Result<Outcome, Box<dy
             running.start_missing();
         }
     }
+
     orphans.stop();
     Ok(running.stop(arguments.drain_on_exit))
 }
@@ -79,6 +85,7 @@ fn reload(running: &mut Running, arguments: &Arguments, previous: Option<&str>) 
             return Some(cause);
         }
     };
+
     match running.replace(setup) {
         Ok(()) => service::info("configuration reloaded"),
         Err(error) => service::error(&format!(

@@ -48,9 +48,13 @@ pub(crate) struct OrphanRecovery {
 impl OrphanRecovery {
     pub(crate) fn new() -> Self {
         let clock = Clock::start();
-        let scanned_at = clock.moment();
-        let (orphaned, tried, clients) = (BTreeSet::new(), BTreeSet::new(), BTreeMap::new());
-        Self { clock, scanned_at, orphaned, tried, clients }
+        Self {
+            clock,
+            scanned_at: clock.moment(),
+            orphaned: BTreeSet::new(),
+            tried: BTreeSet::new(),
+            clients: BTreeMap::new(),
+        }
     }
 
     /// Closes finished clients and scans for orphans, at most once per [`INTERVAL`].
@@ -60,6 +64,7 @@ impl OrphanRecovery {
             return;
         }
         self.scanned_at = now;
+
         let is_done = |_: &SpoolKey, client: &mut Client| {
             let sender = client.stats().sender;
             sender.adoption_done && sender.adopted_slots == 0
@@ -68,6 +73,7 @@ impl OrphanRecovery {
             // A slot adopted since the check is orphaned again, and a later scan finds it.
             let _rest = client.close(CLOSE_DEADLINE);
         }
+
         let output = |setup: &&ClientSetup| {
             // The setups were validated when they were read.
             let config = setup.config().ok()?;
@@ -76,6 +82,7 @@ impl OrphanRecovery {
         };
         let outputs: Vec<(Config, Settings)> = setups.iter().filter_map(output).collect();
         let own: Vec<&str> = outputs.iter().map(|(_, one)| one.client.name.as_str()).collect();
+
         let mut orphaned = BTreeSet::new();
         for (config, settings) in &outputs {
             if let Err(error) = self.scan(config, settings, &own, &mut orphaned) {
@@ -108,6 +115,7 @@ impl OrphanRecovery {
         // The directory does not exist if no program has logged yet.
         let found = slots::find_by_rings(&rings, Path::new("/")).unwrap_or_default();
         let living = Vec::from_iter(found.iter().filter(|slot| slot.owner != Owner::Dead));
+
         let is_served = |orphan: &FoundSlot| {
             own.contains(&orphan.name.as_str())
                 || living.iter().any(|slot| slot.is_of_application_of(orphan))
@@ -117,6 +125,7 @@ impl OrphanRecovery {
                 && !is_served(slot)
                 && slot.destination.as_ref().is_some_and(|destination| adopter.takes(destination))
         };
+
         for slot in found.iter().filter(is_ours) {
             orphaned.insert(slot.instance);
             let place = slots::root_above(&slot.spool_dir).unwrap_or(&rings).to_owned();
@@ -127,6 +136,7 @@ impl OrphanRecovery {
                 continue;
             }
             self.tried.insert(slot.instance);
+
             let mut config = config.clone();
             config.make_temporary();
             config.set("name", &slot.name)?;

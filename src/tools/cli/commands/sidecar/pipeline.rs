@@ -73,11 +73,14 @@ impl Pipeline {
             config.set_node(kubernetes.node());
         }
         let settings = config.settings()?;
+
         let is_durable = settings.spool.sync == SpoolSync::Batch;
         let record_bytes_max = usize::try_from(settings.ring.record_bytes_max)?;
         let (source, files) = Files::new(record_bytes_max, is_durable);
         let (queue, queue_source) = Queue::new(is_durable);
-        let ((sender, events), shared) = (mpsc::sync_channel(EVENTS_MAX), queue.clone());
+
+        let (sender, events) = mpsc::sync_channel(EVENTS_MAX);
+        let shared = queue.clone();
         // With `drop_oldest`, a full spool still accepts records.
         let pauses = settings.spool.full != SpoolFull::DropOldest;
         config.on_event(move |event| {
@@ -88,8 +91,10 @@ impl Pipeline {
                 events::log(event, None);
             }
         });
+
         let client = Client::start_with(&config, vec![queue_source, Box::new(source)])?;
-        let (clock, limits) = (Clock::start(), RecordLimits::of(&settings));
+        let clock = Clock::start();
+        let limits = RecordLimits::of(&settings);
         let mut pipeline = Self {
             name,
             setup: destination.client.clone(),
@@ -111,6 +116,7 @@ impl Pipeline {
             monitor: Monitor::new(settings.spool.dir.is_some()),
             stranded: Arc::default(),
         };
+
         if let Err(error) = pipeline.configure(destination) {
             pipeline.stop(false);
             return Err(error);
@@ -125,6 +131,7 @@ impl Pipeline {
         let rules = destination.files.iter().map(|tail| tail.rules(Some(&self.client)));
         self.files.set_rules(rules.collect::<Result<Vec<_>, _>>()?.concat());
         self.has_files = !destination.files.is_empty();
+
         if self.journal.as_ref().map(JournalSource::config) != destination.journal.as_ref() {
             self.journal = None;
             if let Some(journal) = &destination.journal {
@@ -133,6 +140,7 @@ impl Pipeline {
                 self.journal = Some(JournalSource::start(journal.clone(), source)?);
             }
         }
+
         self.listeners.configure(&destination.listeners)
     }
 
@@ -178,8 +186,13 @@ impl Pipeline {
         for event in self.events.try_iter() {
             self.handle_event(&event);
         }
-        self.files.take_starts().iter().for_each(|text| service::info(text));
-        self.files.take_warnings().iter().for_each(|text| service::warn(text));
+        for text in self.files.take_starts() {
+            service::info(&text);
+        }
+        for text in self.files.take_warnings() {
+            service::warn(&text);
+        }
+
         // The number of lines in a lost file is unknown, so each file counts as one record.
         self.queue.count_dropped(DropReason::Unreadable, self.files.take_losses());
         self.check_health();
@@ -204,6 +217,7 @@ impl Pipeline {
         if let Some(telemetry) = self.client.telemetry() {
             telemetry.set_failed_sources(view.failed_sources());
         }
+
         let health = self.client.main_health();
         if health.problems.iter().any(|problem| problem.kind == ProblemKind::Offline) {
             return;
@@ -222,12 +236,17 @@ impl Pipeline {
         let timeout = if drains { self.close_deadline } else { FINISH_TIMEOUT };
         let deadline = self.clock.moment().after(timeout);
         let is_finished = || !self.has_files || self.files.is_finished();
+
         self.files.finish(drains);
         while !is_finished() && self.clock.moment() < deadline {
             thread::sleep(FINISH_POLL);
         }
         let is_cut_short = drains && !is_finished();
         self.files.stop();
+        if !drains {
+            return true;
+        }
+
         if is_cut_short {
             let bytes = self.files.unread().bytes;
             service::error(&format!(
@@ -235,17 +254,24 @@ impl Pipeline {
                  the destination or raise close.deadline"
             ));
         }
-        let metrics = self.files.metrics();
-        let loss =
-            (metrics.lost_files + metrics.vanished_files > 0).then(|| match metrics.lost_bytes {
-                0 => "a file was deleted or damaged, and may have had unread lines".to_owned(),
-                bytes => format!("at least {bytes} bytes were lost before they were read"),
-            });
-        let problem = self.files.problem().or(loss).filter(|_| drains);
-        if let Some(problem) = &problem {
+        let loss = self.describe_lost_files();
+        if let Some(problem) = self.files.problem().or(loss) {
             service::error(&format!("cannot drain the files: {problem}"));
+            return false;
         }
-        !is_cut_short && problem.is_none()
+        !is_cut_short
+    }
+
+    /// Describes the files that this run could not read to their end, if there are any.
+    fn describe_lost_files(&self) -> Option<String> {
+        let metrics = self.files.metrics();
+        if metrics.lost_files + metrics.vanished_files == 0 {
+            return None;
+        }
+        Some(match metrics.lost_bytes {
+            0 => "a file was deleted or damaged, and may have had unread lines".to_owned(),
+            bytes => format!("at least {bytes} bytes were lost before they were read"),
+        })
     }
 
     /// Stops the sources, closes the client and logs a summary. Returns whether all records were
@@ -255,9 +281,11 @@ impl Pipeline {
         self.journal = None;
         self.listeners.stop();
         self.poll();
+
         let is_delivered = self.client.clone().close(self.close_deadline).is_ok();
         self.poll();
         let uncommitted = self.queue.close();
+
         let seconds = self.clock.moment().since(self.started_at).as_secs_f64();
         let health = self.client.main_health();
         let mut summary = Summary::of(&health.stats, health.losses, seconds);

@@ -47,7 +47,9 @@ impl Running {
     }
 
     pub(super) fn poll(&mut self) {
-        self.pipelines.iter_mut().for_each(Pipeline::poll);
+        for pipeline in &mut self.pipelines {
+            pipeline.poll();
+        }
     }
 
     /// Checks that the addresses and checkpoints that `new` adds are free. It stops nothing.
@@ -62,6 +64,7 @@ impl Running {
                 return Err(format!("{}: cannot listen: {cause}", listen.name()).into());
             }
         }
+
         for destination in new.values().filter(|it| !it.files.is_empty() || it.journal.is_some()) {
             let dir = pipeline::checkpoint_dir(&destination.client.config()?.settings()?);
             let is_ours = self.pipelines.iter().any(|one| is_same_dir(&one.checkpoint_dir, &dir));
@@ -79,6 +82,7 @@ impl Running {
         for tail in new.values_mut().flat_map(|it| &mut it.files) {
             tail.succeed(&followed);
         }
+
         if let Err(error) = self.apply(&new).and_then(|()| self.check_bound()) {
             self.roll_back();
             return Err(error);
@@ -139,6 +143,7 @@ impl Running {
     /// the checkpoints and the addresses.
     fn release(&mut self, setup: &Setup) {
         self.sockets.retain(&Vec::from_iter(listeners(setup)));
+
         let mut obsolete = Vec::new();
         for mut pipeline in std::mem::take(&mut self.pipelines) {
             match setup.get(&pipeline.name) {
@@ -154,6 +159,7 @@ impl Running {
                 None => obsolete.push(pipeline),
             }
         }
+
         stop_all(obsolete, false);
     }
 

@@ -120,6 +120,7 @@ pub(super) fn build(
             "pod metadata is added only to files: pass --tail '/var/log/pods/*/*/*.log'".into()
         );
     }
+
     if arguments.journal {
         file.journal.get_or_insert_default();
     }
@@ -129,10 +130,12 @@ pub(super) fn build(
     file.set.extend(arguments.set.iter().cloned());
     file.to = arguments.to.clone().or(file.to);
     file.spool = arguments.spool.clone().or(file.spool);
+
     let spool = file.spool.as_deref().and_then(Path::to_str).unwrap_or_default();
     if let Some(warning) = config::unexpanded_path("spool", spool) {
         warn_once(&warning);
     }
+
     let setup = setup(file, scope)?;
     let is_idle = |one: &Destination| {
         one.files.is_empty() && one.listeners.is_empty() && one.journal.is_none()
@@ -169,18 +172,23 @@ fn nearest_field(message: &str) -> String {
 }
 
 fn setup(file: File, scope: Scope) -> Result<Setup, Box<dyn Error>> {
-    let (spool, set) = (file.spool, file.set);
+    let spool = file.spool;
+    let set = file.set;
     let mut setup = Setup::new();
     let mut add = |name: String, to: String, set: Vec<String>| {
         let client = ClientSetup { to, spool: spool.clone(), set, scope };
-        let checked = client.config().map(drop);
-        let (files, journal, listeners) = (Vec::new(), None, Vec::new());
-        setup.insert(
-            name.clone(),
-            Destination { client, files, kubernetes: None, journal, listeners },
-        );
-        checked.map_err(|error| of_destination(&name, error))
+        client.config().map_err(|error| of_destination(&name, error))?;
+        let destination = Destination {
+            client,
+            files: Vec::new(),
+            kubernetes: None,
+            journal: None,
+            listeners: Vec::new(),
+        };
+        setup.insert(name, destination);
+        Ok::<(), Box<dyn Error>>(())
     };
+
     if let Some(to) = file.to {
         add(String::new(), to, set.clone())?;
     }
@@ -196,8 +204,11 @@ fn setup(file: File, scope: Scope) -> Result<Setup, Box<dyn Error>> {
         }
         add(name, to, [vec![called], set.clone(), own].concat())?;
     }
+
     for mut tail in file.tail {
-        tail.warnings().iter().for_each(|text| warn_once(text));
+        for text in tail.warnings() {
+            warn_once(&text);
+        }
         let destination = find(&mut setup, &tail.destination)?;
         let local = destination.client.config()?.settings()?.local;
         if let Some(LocalTarget::File(path)) = &local.place {
@@ -206,10 +217,12 @@ fn setup(file: File, scope: Scope) -> Result<Setup, Box<dyn Error>> {
         destination.files.push(tail);
         destination.kubernetes.clone_from(&file.kubernetes);
     }
+
     if let Some(journal) = file.journal {
         let destination = find(&mut setup, &journal.destination)?;
         destination.journal = Some(journal);
     }
+
     for (protocol, section) in
         [(Protocol::Http, file.http), (Protocol::Otlp, file.otlp), (Protocol::Syslog, file.syslog)]
     {
@@ -227,6 +240,7 @@ fn setup(file: File, scope: Scope) -> Result<Setup, Box<dyn Error>> {
             }
         }
     }
+
     separate_checkpoints(&mut setup)?;
     Ok(setup)
 }
@@ -239,13 +253,15 @@ fn separate_checkpoints(setup: &mut Setup) -> Result<(), Box<dyn Error>> {
     let mut taken = Vec::new();
     for (label, destination) in setup.iter_mut().filter(|(_, it)| !it.files.is_empty()) {
         let settings = destination.client.config()?.settings()?;
-        let mut store = (settings.spool.dir, settings.client.name);
-        while taken.contains(&store) {
-            store.1 = format!("{}-{label}", store.1);
-            destination.client.set.push(format!("name={}", store.1));
+        let dir = settings.spool.dir;
+        let mut name = settings.client.name;
+        while taken.contains(&(dir.clone(), name.clone())) {
+            name = format!("{name}-{label}");
+            destination.client.set.push(format!("name={name}"));
         }
+
         destination.client.config().map_err(|error| format!("destination `{label}`: {error}"))?;
-        taken.push(store);
+        taken.push((dir, name));
     }
     Ok(())
 }
@@ -292,6 +308,7 @@ fn state_directory() -> PathBuf {
         let home = || variable("HOME").map(|home| home.join(".local/state"));
         Some(variable("XDG_STATE_HOME").or_else(home)?.join("logdrive"))
     };
+
     let is_root = effective_user() == 0;
     let of_system = PathBuf::from("/var/lib/logdrive");
     match of_service {

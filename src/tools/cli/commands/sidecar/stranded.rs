@@ -28,6 +28,7 @@ impl StrandedSpool {
         let slots = slots::find(root).ok()?;
         let slot = slots.into_iter().find(|slot| slot.instance == instance)?;
         let records = inspect::spool::read(&slot.spool_dir, slot.instance).ok()?.records;
+
         let message = format!(
             "{records} records of run {instance} are still waiting for the previous destination \
              {}; deliver them with `{}`",

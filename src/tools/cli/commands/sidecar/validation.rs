@@ -72,6 +72,7 @@ fn check_sources(destination: &Destination, settings: &Settings) -> Result<(), B
     config.set("topic", &settings.topic)?;
     let client = Client::start(&config)?;
     let limits = RecordLimits::of(settings);
+
     for tail in &destination.files {
         tail.rules(Some(&client))?;
     }
@@ -107,6 +108,7 @@ fn check_directories(settings: &Settings) -> Result<(), SlotError> {
     };
     let SlotDirs { ring, spool, name, .. } = &SlotDirs::of(settings);
     probe_directory(&spool.join(name)).map_err(|error| unusable("spool.dir", spool, error))?;
+
     // Without a file, the rings use private memory.
     if settings.ring.dir.is_some()
         && let Err(error) = probe_directory(&ring.join(name))

@@ -32,6 +32,15 @@ pub(super) struct PipelineView {
     pub stranded: Arc<StrandedSpools>,
 }
 
+/// The state of the files, the journal or a listener.
+struct SourceView<'a> {
+    name: &'a str,
+    /// Why it cannot work, if it cannot.
+    problem: Option<String>,
+    /// The number of records that its filters have dropped.
+    filtered: u64,
+}
+
 impl PipelineView {
     fn label(&self) -> (&'static str, &str) {
         ("destination", &self.name)
@@ -39,18 +48,21 @@ impl PipelineView {
 
     /// The sources that cannot work, each with its cause.
     pub(super) fn failed_sources(&self) -> Vec<String> {
-        self.sources()
-            .filter_map(|(name, problem, _)| Some(format!("{name}: {}", problem?)))
-            .collect()
+        self.sources().filter_map(|one| Some(format!("{}: {}", one.name, one.problem?))).collect()
     }
 
-    /// Returns the name, problem and filtered record count of each source.
-    fn sources(&self) -> impl Iterator<Item = (&str, Option<String>, u64)> {
-        let files = self.has_files.then(|| ("files", self.files.problem(), self.files.filtered()));
-        self.sources
-            .iter()
-            .map(|one| (one.name.as_str(), one.problem(), one.filtered.value()))
-            .chain(files)
+    fn sources(&self) -> impl Iterator<Item = SourceView<'_>> {
+        let files = self.has_files.then(|| SourceView {
+            name: "files",
+            problem: self.files.problem(),
+            filtered: self.files.filtered(),
+        });
+        let others = self.sources.iter().map(|one| SourceView {
+            name: &one.name,
+            problem: one.problem(),
+            filtered: one.filtered.value(),
+        });
+        others.chain(files)
     }
 }
 
@@ -69,6 +81,7 @@ pub(super) fn page(sidecar: &SidecarView) -> Page {
     let health: Vec<_> = views.iter().map(|one| one.client.main_health()).collect();
     let stats: Vec<_> = health.iter().map(figures).collect();
     let stranded: Vec<_> = views.iter().map(|one| one.stranded.current()).collect();
+
     let mut series = Vec::new();
     for (index, one) in views.iter().enumerate() {
         let mut of_client = Series::of_client(one.label(), &stats[index], &health[index]);
@@ -77,25 +90,34 @@ pub(super) fn page(sidecar: &SidecarView) -> Page {
     }
     let mut page = prometheus::of_clients(&series);
     page.unready_causes.extend(sidecar.missing.values().cloned());
+
     let left = views.iter().zip(&stranded).map(|(one, spools)| Sample {
         labels: vec![one.label()],
         value: spools.iter().map(|spool| spool.records).sum::<u64>() as f64,
     });
     page.add("left_records", Kind::Gauge, "Waiting records in orphaned spools.", left);
+
     let unread = views.iter().map(|one| (one.label(), one.files.unread()));
     prometheus::add_unread(&mut page, &unread.collect::<Vec<_>>());
     add_file_metrics(&mut page, views);
     add_kubernetes_metrics(&mut page, views);
     add_syslog_metrics(&mut page, views);
-    let (mut up, mut filtered) = (Vec::new(), Vec::new());
+    add_source_metrics(&mut page, views);
+    page
+}
+
+fn add_source_metrics(page: &mut Page, views: &[PipelineView]) {
+    let mut up = Vec::new();
+    let mut filtered = Vec::new();
     for one in views {
-        for (name, problem, count) in one.sources() {
-            let labels = vec![one.label(), ("source", name)];
-            up.push(Sample { labels: labels.clone(), value: problem.is_none().into() });
-            filtered.push(Sample { labels, value: count as f64 });
+        for source in one.sources() {
+            let labels = vec![one.label(), ("source", source.name)];
+            up.push(Sample { labels: labels.clone(), value: f64::from(source.problem.is_none()) });
+            filtered.push(Sample { labels, value: source.filtered as f64 });
         }
         page.unready_causes.extend(one.failed_sources());
     }
+
     page.add("source_up", Kind::Gauge, "Whether the source is working.", up);
     page.add(
         "records_filtered_total",
@@ -103,7 +125,6 @@ pub(super) fn page(sidecar: &SidecarView) -> Page {
         "Records excluded by a source's filters.",
         filtered,
     );
-    page
 }
 
 /// The API server does not affect readiness, because logs are shipped without it.
@@ -114,8 +135,9 @@ fn add_kubernetes_metrics(page: &mut Page, views: &[PipelineView]) {
             .map(|one| Sample { labels: vec![one.label()], value: value(&one.files) as f64 });
         page.add(name, kind, help, samples);
     };
+
     let help = "Whether the node's pods are being watched.";
-    add("kubernetes_up", Kind::Gauge, help, |files| files.pods.is_watching().into());
+    add("kubernetes_up", Kind::Gauge, help, |files| u64::from(files.pods.is_watching()));
     let help = "Records shipped without their pod's metadata.";
     let unknown = |files: &Control| files.metrics().unknown_pod_records;
     add("kubernetes_unknown_pod_records_total", Kind::Counter, help, unknown);
@@ -143,6 +165,7 @@ fn add_file_metrics(page: &mut Page, views: &[PipelineView]) {
         });
         page.add(name, kind, help, samples);
     };
+
     let help = "Tailed files that could not be read to their end.";
     add("files_lost_total", Kind::Counter, help, |metrics| metrics.lost_files);
     let help = "Unread bytes that lost files are known to have had.";
