@@ -121,6 +121,7 @@ impl LogFile {
         if self.needs_maintenance() {
             return false;
         }
+
         if self.redo_log.is_none() {
             self.follow(path);
             let path = Companion::RedoLog.path(&self.path);
@@ -129,6 +130,7 @@ impl LogFile {
             }
             self.redo_log = RedoLog::try_open(&path);
         }
+
         let is_locked = |it: &mut RedoLog| it.exists() && it.try_lock(Deadline::NOW);
         let Some(mut redo_log) = self.redo_log.take_if(is_locked) else { return false };
         // The next writer uses a redo log that stays.
@@ -141,6 +143,7 @@ impl LogFile {
         if redo_log.is_needed() {
             return redo_log.discard_lines();
         }
+
         if let Some(intent) = redo_log.intent() {
             // Only the file's owner may set the time.
             let _not_permitted = self.keep_interval(&intent);
@@ -160,6 +163,7 @@ impl LogFile {
                 RedoLog::open(&path)?
             }
         };
+
         redo_log.lock_and_reload()?;
         Ok(Some(redo_log))
     }
@@ -170,6 +174,7 @@ impl LogFile {
         let rotation = &self.options.rotation;
         let Some(period) = rotation.period_of(last.receipt.time_ms) else { return Ok(()) };
         let Some(log) = self.log.as_mut().filter(|log| log.id == last.file) else { return Ok(()) };
+
         log.refresh()?;
         if rotation.period_of(log.modified_ms()) == Some(period) {
             return Ok(());
@@ -197,10 +202,12 @@ impl LogFile {
             if redo_log.read_changes().is_err() || !redo_log.is_in_use() || redo_log.is_pending() {
                 return Ok(0);
             }
+
             let plan = file.plan(redo_log, Some(first), run)?;
             if plan.receipt.records.end > first.1 || file.is_rotation_due(&plan) {
                 return Ok(0);
             }
+
             file.write_header()?;
             file.append(redo_log, &plan, file.room())
         })
@@ -218,6 +225,7 @@ impl LogFile {
             let place = LocalTarget::File(path.to_owned());
             self.log = place.open_log().or_else(|| place.create_log(self.options.mode));
         }
+
         self.with_free_lock(path, deadline, |file, redo_log| {
             if !file.open_log().ends_with_own_line() || redo_log.intent().is_none() {
                 redo_log.read_intent()?;
@@ -225,10 +233,12 @@ impl LogFile {
             if !redo_log.is_in_use() || redo_log.is_pending() {
                 return Ok(0);
             }
+
             let plan = file.plan(redo_log, None, run)?;
             if file.is_rotation_due(&plan) {
                 return Ok(0);
             }
+
             file.write_header()?;
             file.append_unnumbered(redo_log, &plan)?;
             Ok(run.count())
@@ -246,6 +256,7 @@ impl LogFile {
         if self.options.syncs || self.is_redo_log_full || !self.is_ready(path) {
             return Ok(0);
         }
+
         let Some(mut redo_log) = self.redo_log.take_if(|it| it.try_lock(deadline)) else {
             return Ok(0);
         };
@@ -262,6 +273,7 @@ impl LogFile {
         } else if path != self.path && follow_links(path) != self.path {
             return false;
         }
+
         if self.log.as_mut().is_some_and(OpenLog::is_remote) {
             return false;
         }
@@ -269,6 +281,7 @@ impl LogFile {
         if self.log.is_none() && self.deleted.is_none() {
             return false;
         }
+
         if self.redo_log.is_none() && self.find_current() {
             self.redo_log = RedoLog::try_open(&Companion::RedoLog.path(&self.path));
         }
@@ -281,8 +294,11 @@ impl LogFile {
         if self.log.as_mut().is_some_and(|log| log.update(&metadata)) {
             return true;
         }
-        let opened = Some(&self.path).filter(|_| metadata.is_file()).map(|it| OpenLog::open(it));
-        let Some(Ok(log)) = opened else { return false };
+        if !metadata.is_file() {
+            return false;
+        }
+
+        let Ok(log) = OpenLog::open(&self.path) else { return false };
         self.deleted = None;
         self.is_displaced = false;
         !self.log.insert(log.known_as(&self.configured_path)).is_remote()
@@ -295,15 +311,18 @@ impl LogFile {
         let lines = plan.run.bytes();
         let log = self.log.as_mut().expect("a plan is made for an open log");
         log.reserve(lines.len())?;
+
         if !plan.run.has_verbatim() {
             log.end_line()?;
         }
+
         // The latest intent tells all writers which interval the file belongs to.
         let has_interval = redo_log.intent().is_some_and(|intent| intent.file == log.id)
             && rotation.period_of(plan.written_ms) == rotation.period_of(plan.receipt.time_ms);
         if has_interval && log.size % PAGE_BYTES + lines.len() as u64 <= PAGE_BYTES {
             return log.append(lines);
         }
+
         let intent = redo_log.stage(lines, plan.index, plan.receipt.clone())?;
         let intent = Intent { file: log.id, offset: log.size, ..intent };
         redo_log.save(&intent)?;
@@ -316,15 +335,18 @@ impl LogFile {
     /// Returns whether [`LogFile::maintain`] has more to do than [`LogFile::close_if_deleted`], or
     /// may take long.
     pub(super) fn needs_maintenance(&mut self) -> bool {
-        self.redo_log.is_some() && self.archive.is_maintenance_due()
-            || self.log.as_mut().is_some_and(OpenLog::is_remote)
+        let has_archive_work = self.redo_log.is_some() && self.archive.is_maintenance_due();
+        has_archive_work || self.log.as_mut().is_some_and(OpenLog::is_remote)
     }
 
     /// Applies the retention options to a file that gets only direct writes.
     pub(super) fn maintain(&mut self) {
         self.close_if_deleted();
-        let is_due = self.archive.is_maintenance_due();
-        let Some(redo_log) = self.redo_log.as_mut().filter(|_| is_due) else { return };
+        if !self.archive.is_maintenance_due() {
+            return;
+        }
+
+        let Some(redo_log) = &mut self.redo_log else { return };
         if redo_log.lock().is_ok() {
             self.archive.maintain_if_due(&self.path, self.clock.wall_nanos() / 1_000_000);
         }
@@ -352,6 +374,7 @@ impl LogFile {
             Some(redo_log) => self.write_exactly_once(redo_log, first, run),
             None => self.write_at_least_once(run),
         };
+
         if let Some(redo_log) = &mut redo_log {
             redo_log.unlock();
         }
@@ -365,17 +388,20 @@ impl LogFile {
         if !fs::metadata(&self.path).is_ok_and(|metadata| metadata.len() > 0) {
             return Ok(());
         }
+
         let redo_path = Companion::RedoLog.path(&self.path);
         let mut redo_log =
             RedoLog::open(&redo_path).map_err(|error| failed("open", &redo_path, &error))?;
         if !redo_log.try_lock(deadline) {
             return Err(failed("lock", &redo_path, &ErrorKind::TimedOut.into()));
         }
+
         redo_log.read_head()?;
         self.recover(&mut redo_log)?;
         let log = self.current_log()?;
         redo_log.copy_access(&log.metadata)?;
         let written_ms = last_write_ms(log, &redo_log);
+
         self.archive.rename(&self.path, written_ms, self.now_ms())?;
         // The new file gets the permissions of the old one.
         self.reopen_log()?;
@@ -401,6 +427,7 @@ impl LogFile {
         {
             return false;
         }
+
         let error =
             io::Error::other(format!("{} is outside the root directory", self.path.display()));
         self.warnings.add(Fault::NoRedoLog, &error);
@@ -414,6 +441,7 @@ impl LogFile {
         {
             return Ok(Some(redo_log));
         }
+
         match self.open_redo_log() {
             Ok(redo_log) => Ok(Some(redo_log)),
             Err(error) => {
@@ -427,7 +455,10 @@ impl LogFile {
     fn open_redo_log(&self) -> io::Result<RedoLog> {
         create_directory_of(&self.path)?;
         let path = Companion::RedoLog.path(&self.path);
-        let opened = RedoLog::open(&path).and_then(|mut it| it.lock().map(|()| it));
+        let opened = RedoLog::open(&path).and_then(|mut redo_log| {
+            redo_log.lock()?;
+            Ok(redo_log)
+        });
         opened.map_err(|error| failed("open the redo log", &path, &error))
     }
 
@@ -438,11 +469,13 @@ impl LogFile {
         self.current_log()?;
         self.write_header()?;
         let log = self.current_log()?;
+
         log.reserve(run.bytes().len())?;
         if !run.has_verbatim() {
             log.end_line()?;
         }
         log.append(run.bytes())?;
+
         if syncs {
             log.file()?.sync_data().map_err(|error| failed("sync", &path, &error))?;
         }
@@ -459,10 +492,12 @@ impl LogFile {
         redo_log.check()?;
         self.recover(redo_log)?;
         self.current_log()?;
+
         let plan = self.plan(redo_log, Some(first), run)?;
         if plan.receipt.records.end > first.1 {
             return Ok(run.count().min((plan.receipt.records.end - first.1) as usize));
         }
+
         let mut is_overdue = false;
         if self.is_rotation_due(&plan) {
             let id = self.open_log().id;
@@ -477,19 +512,24 @@ impl LogFile {
             redo_log.check()?;
             is_overdue = !is_rotated;
         }
+
         self.write_header()?;
-        self.append(redo_log, &plan, if is_overdue { usize::MAX } else { self.room() })
+        // A file that could not be rotated takes the lines regardless of its size.
+        let room = if is_overdue { usize::MAX } else { self.room() };
+        self.append(redo_log, &plan, room)
     }
 
     /// Starts an empty file with the header of the adapter's formatter.
     fn write_header(&mut self) -> io::Result<()> {
-        self.log.as_mut().map_or(Ok(()), |log| self.options.formatting.start_file(log))
+        let Some(log) = &mut self.log else { return Ok(()) };
+        self.options.formatting.start_file(log)
     }
 
     /// Ends the file that has just been rotated with the footer of the adapter's formatter.
     fn write_footer(&mut self) -> io::Result<()> {
         let footer = self.options.formatting.margins().footer;
-        self.log.as_mut().map_or(Ok(()), |log| log.append(&footer))
+        let Some(log) = &mut self.log else { return Ok(()) };
+        log.append(&footer)
     }
 
     fn plan<'a>(
@@ -501,10 +541,15 @@ impl LogFile {
         let log = self.open_log();
         redo_log.copy_access(&log.metadata)?;
         let written_ms = last_write_ms(log, redo_log);
-        let (index, mut receipt) =
-            first.map_or_else(Receipt::unnumbered, |it| redo_log.receipt(it, self.obsolete));
+        let (index, mut receipt) = match first {
+            Some(first) => redo_log.receipt(first, self.obsolete),
+            None => Receipt::unnumbered(),
+        };
+
         let now_ms = self.now_ms();
         receipt.time_ms = now_ms;
+
+        // Records of an interval that has just ended are written by themselves, to its file.
         let first_ms = run.first_ms().and_then(|it| u64::try_from(it).ok()).unwrap_or(0);
         let first_ms = first_ms.clamp(now_ms.saturating_sub(LATE_MS_MAX), now_ms);
         let end_ms = self.options.rotation.end_of_period(first_ms);
@@ -541,9 +586,11 @@ impl LogFile {
         let run = plan.run.within(room);
         let mut receipt = plan.receipt.clone();
         receipt.records.end += run.count() as u64;
+
         let writer = self.writer();
         let log = self.log.as_mut().expect("a plan is made for an open log");
         log.reserve(run.bytes().len())?;
+
         let intent = match redo_log.stage(run.bytes(), plan.index, receipt) {
             // The process's limit on file sizes may be below the size of the redo log.
             Err(error) if error.kind() == ErrorKind::FileTooLarge => {
@@ -554,6 +601,7 @@ impl LogFile {
             }
             staged => staged?,
         };
+
         self.obsolete = None;
         // A formatter's records need not end in a newline, so a file of them has no partial lines.
         if !run.has_verbatim() {
@@ -580,6 +628,7 @@ impl LogFile {
         if self.is_outside_root() {
             return Ok(self.log.as_mut().expect("only an open file can be outside the root"));
         }
+
         if !self.is_displaced && (self.log.is_some() || self.deleted.is_some()) {
             moved::await_replacement(&self.path);
             self.log.take_if(|log| log.refresh().is_err());
@@ -593,6 +642,7 @@ impl LogFile {
         let predecessor = kept.as_ref().map(|log| &log.metadata).or(self.deleted.as_ref());
         let opened = OpenLog::create(&self.path, self.options.mode, predecessor);
         self.is_displaced = opened.is_err();
+
         let log = match (opened, kept) {
             (Ok(log), _replaced) => log.known_as(&self.configured_path),
             (Err(error), Some(log)) if !log.is_deleted() => {
@@ -612,6 +662,7 @@ impl LogFile {
         let Some(lines) = redo_log.lines(&intent)? else {
             return redo_log.save(&Intent { is_pending: false, ..intent });
         };
+
         let writer = self.writer();
         let rest = &lines[intent.skipped as usize..];
         let mut renamed = None;
@@ -625,10 +676,12 @@ impl LogFile {
             Some(log) => log,
             None => self.current_log()?,
         };
+
         let present = log.common_prefix(intent.offset, rest)?;
         if present == rest.len() || log.size.checked_sub(intent.offset) == Some(present as u64) {
             return writer.finish(redo_log, intent, log, &rest[present..]);
         }
+
         // Another program has appended to the file, truncated it or removed it.
         intent.skipped += whole_lines(rest, present) as u64;
         let rest = &lines[intent.skipped as usize..];
@@ -671,6 +724,7 @@ impl Appender {
         rest: &[u8],
     ) -> io::Result<()> {
         log.append(rest)?;
+
         if self.syncs {
             if let Err(error) = log.file()?.sync_data() {
                 redo_log.check()?;
@@ -725,6 +779,7 @@ pub(super) fn probe(path: &Path) -> io::Result<()> {
     if path.exists() {
         return OpenLog::open(&path).map(drop);
     }
+
     let dir = path.ancestors().find(|dir| dir.exists()).unwrap_or(&path);
     let trial = dir.join(format!(".logdrive-doctor-{}", std::process::id()));
     let written = fs::File::create_new(&trial).and_then(|mut file| {

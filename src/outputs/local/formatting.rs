@@ -5,18 +5,14 @@
 //!
 //! A line depends on what the adapter has:
 //!
-//! * No formatter:
-//!   * Without `layout`: The default line.
-//!   * With `layout` or a JSON format: Your layout or the JSON object.
-//! * A formatter or encoder:
-//!   * Without `layout`: Exactly the formatter's line.
-//!   * With `layout` or a JSON format: The formatter's output becomes the message.
-//! * A spdlog or Quill pattern:
-//!   * Without `layout`: Exactly the pattern's line.
-//!   * With `layout` or a JSON format: The pattern is ignored.
+//! | The adapter has | Without `layout` | With `layout` or a JSON format |
+//! |---|---|---|
+//! | No formatter | The default line | The layout's line or the JSON object |
+//! | A formatter or encoder | Exactly its line | Its output becomes the message |
+//! | A spdlog or Quill pattern | Exactly its line | The pattern is ignored |
 //!
-//! Any formatter that you set counts, also `%(message)s`, and loguru always has one. The patterns
-//! that spdlog and Quill use when you set none do not count.
+//! Any formatter that the application sets counts, also `%(message)s`, and loguru always has one.
+//! The default patterns of spdlog and Quill do not count.
 //!
 //! A Java formatter's header and footer are written when its appender starts and stops. They are
 //! also written around each rotation, with the text that the formatter gave at its start. As in
@@ -26,11 +22,13 @@
 //! logdrive also writes notices of its own, such as a level change or a loss report. Their form
 //! follows the file, so that its readers can parse them:
 //!
-//! * A JSON line before the notice, or a formatter that has written nothing yet to an empty file or
-//!   stream: A JSON object.
-//! * A formatter with a header or footer, as for a JSON array or CSV, or whose records do not end
-//!   in a newline: A warning instead of a line.
-//! * Anything else: A line in your layout, or the default line.
+//! | The file or stream has | A notice is |
+//! |---|---|
+//! | A JSON line before the notice | A JSON object |
+//! | No line yet, but a formatter | A JSON object |
+//! | A formatter with a header or footer, as for a JSON array or CSV | A warning, and no line |
+//! | A formatter whose records do not end in a newline | A warning, and no line |
+//! | Anything else | A line in the layout, or the default line |
 //!
 //! Only `redact` and truncation change a formatter's line, and JSON stays valid in both.
 
@@ -180,9 +178,10 @@ impl Formatting {
         kept.clone_from(margins);
         // Relaxed: the lock guards the margins.
         self.0.has_margins.store(true, Ordering::Relaxed);
-        self.append(mode, |size| match size == 0 || margins.repeats_header {
-            true => margins.header.clone(),
-            false => Vec::new(),
+
+        self.append(mode, |size| {
+            let is_due = size == 0 || margins.repeats_header;
+            if is_due { margins.header.clone() } else { Vec::new() }
         })
     }
 
@@ -226,18 +225,18 @@ impl Formatting {
 
     pub(crate) fn take_diverted(&self) -> Vec<String> {
         // Relaxed: see `divert`.
-        match self.0.has_diverted.swap(false, Ordering::Relaxed) {
-            true => std::mem::take(&mut self.0.diverted.lock()),
-            false => Vec::new(),
+        if !self.0.has_diverted.swap(false, Ordering::Relaxed) {
+            return Vec::new();
         }
+        std::mem::take(&mut self.0.diverted.lock())
     }
 
     pub(crate) fn margins(&self) -> Margins {
         // Relaxed: see `begin`.
-        match self.0.has_margins.load(Ordering::Relaxed) {
-            true => self.0.margins.lock().clone(),
-            false => Margins::default(),
+        if !self.0.has_margins.load(Ordering::Relaxed) {
+            return Margins::default();
         }
+        self.0.margins.lock().clone()
     }
 
     fn is_file(&self) -> bool {
@@ -251,6 +250,7 @@ impl Formatting {
             let write = |piece: &[u8]| stream::borrow(number).write_all(piece);
             return stream::write_when_ready(number, &bytes(0), STREAM_TIMEOUT, write);
         }
+
         let Some(mut log) = place.create_log(mode) else {
             return Err(io::Error::other(format!("cannot open {place} as a regular file")));
         };
@@ -292,6 +292,7 @@ fn form_of_file(path: &Path) -> Option<LineForm> {
     let start = size.saturating_sub(TAIL_BYTES_MAX);
     let mut tail = vec![0; (size - start) as usize];
     file.read_exact_at(&mut tail, start).ok()?;
+
     let utf16 = Utf16::of(&tail);
     let text = message_of(&tail);
     let line = text.rsplit(|byte| *byte == b'\n').find(|line| !line.is_empty())?;

@@ -1,8 +1,8 @@
 //! Follows a log file that another program, such as logrotate, has moved away.
 //!
-//! Both `nocreate` and `create` work: if the log was just moved away, a write waits up to 250 ms
-//! for logrotate to create the new one. Once a process has logged, it closes a deleted log within
-//! seconds, even if it stays idle.
+//! Both `nocreate` and `create` work: if the log was just moved away, a write waits up to
+//! [`REPLACEMENT_TIMEOUT`] for logrotate to create the new one. Once a process has logged, it
+//! closes a deleted log within seconds, even if it stays idle.
 
 use std::collections::VecDeque;
 use std::fs;
@@ -32,6 +32,7 @@ pub(super) fn await_replacement(path: &Path) {
     let is_ready = || check_access(path, libc::R_OK | libc::W_OK).is_ok() && path.exists();
     let Ok(changed) = fs::metadata(directory(path)).and_then(|it| it.modified()) else { return };
     let timeout = REPLACEMENT_TIMEOUT.saturating_sub(changed.elapsed().unwrap_or_default());
+
     let now = || Moment(clock::monotonic_nanos());
     let deadline = now().after(timeout);
     while now() < deadline && !is_ready() {
@@ -47,6 +48,7 @@ pub(super) fn find(path: &Path, archive: Option<&Path>, id: FileId) -> Option<Pa
     let mut queue = VecDeque::from([(home.to_owned(), SEARCH_DEPTH_MAX)]);
     queue.extend(archive.map(|dir| (dir.to_owned(), SEARCH_DEPTH_MAX)));
     queue.extend(home.parent().map(|dir| (dir.to_owned(), 1)));
+
     let mut entries_left = SEARCH_ENTRIES_MAX;
     while let Some((dir, depth)) = queue.pop_front() {
         for entry in fs::read_dir(dir).into_iter().flatten().flatten() {

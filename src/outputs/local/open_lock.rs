@@ -32,15 +32,18 @@ impl OpenLock {
         if is_special(path) {
             return Ok(None);
         }
+
         let lock_path = Companion::OpenLock.path(&follow_links(path));
         create_directory_of(&lock_path)?;
         let file = open(&lock_path).map_err(|error| failed("open", &lock_path, &error))?;
+
         let deadline = Deadline::after(LOCK_TIMEOUT);
         match file.try_lock() {
             Ok(()) => LogFile::new(options, FileWarnings::default()).rotate_now(path, deadline)?,
             Err(TryLockError::WouldBlock) => {}
             Err(TryLockError::Error(error)) => return Err(failed("lock", &lock_path, &error)),
         }
+
         // Another client may get the exclusive lock during the conversion, and finds the log empty.
         match deadline.retry(|| file.try_lock_shared().ok()) {
             Some(()) => Ok(Some(Self { _file: Descriptor::new(file) })),

@@ -65,6 +65,7 @@ impl OpenLog {
         if error.kind() != ErrorKind::PermissionDenied && !opened::is_outside_root(path) {
             return None;
         }
+
         let (file, file_ref) = opened::inherit(path)?;
         Some(Self::with(file).ok()?.with_file_ref(file_ref))
     }
@@ -86,11 +87,13 @@ impl OpenLog {
 
     /// Closes the descriptor, provided that [`OpenLog::open_or_inherit`] can get the file back.
     pub(crate) fn into_reserved(mut self) -> ReservedLog {
-        let parts = self.file_ref.as_ref().zip(self.file.as_last_checked().ok());
-        match parts.is_some_and(|(file_ref, file)| file_ref.share(file, self.id)) {
-            true => ReservedLog { _file_ref: self.file_ref.take(), _log: None },
-            false => ReservedLog { _file_ref: None, _log: Some(self) },
+        if let Some(file_ref) = &self.file_ref
+            && let Ok(file) = self.file.as_last_checked()
+            && file_ref.share(file, self.id)
+        {
+            return ReservedLog { _file_ref: self.file_ref.take(), _log: None };
         }
+        ReservedLog { _file_ref: None, _log: Some(self) }
     }
 
     /// Opens the file at `path`, or creates it with `mode`. Without that, a new file gets the mode
@@ -106,6 +109,7 @@ impl OpenLog {
             Err(error) if error.kind() == ErrorKind::NotFound => {}
             opened => return opened,
         }
+
         create_directory_of(path)?;
         let inherited = predecessor.map(|metadata| metadata.mode() & 0o777);
         let mut options = OpenOptions::new();
@@ -115,6 +119,7 @@ impl OpenLog {
             Err(error) if error.kind() == ErrorKind::AlreadyExists => return Self::open(path),
             created => created?,
         };
+
         match predecessor {
             Some(predecessor) => copy_access(log.file()?, path, predecessor, mode.unwrap_or(0o777)),
             None => give_to_owner_of(log.file()?, directory(path)),
@@ -123,6 +128,7 @@ impl OpenLog {
             // The umask has narrowed the mode. Not every file system has permissions.
             let _unsupported = log.file()?.set_permissions(Permissions::from_mode(mode));
         }
+
         log.refresh()?;
         Ok(log)
     }
@@ -205,6 +211,7 @@ impl OpenLog {
         if now < self.has_room_until {
             return Ok(());
         }
+
         let file = self.file.as_last_checked()?;
         if let Ok(file_system) = FileSystem::of_file(file) {
             self.is_remote = Some(file_system.is_remote());
@@ -213,6 +220,7 @@ impl OpenLog {
                 return Ok(());
             }
         }
+
         let reserved = os::reserve(file, self.size as libc::off_t, bytes as libc::off_t);
         reserved.or_else(|error| match error.kind() {
             ErrorKind::StorageFull | ErrorKind::QuotaExceeded => Err(error),

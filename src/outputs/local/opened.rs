@@ -119,9 +119,11 @@ pub(super) fn note(path: &Path, file: &File, id: FileId) -> Option<FileRef> {
     if !HAS_HANDLER.swap(true, Ordering::Relaxed) {
         fork::call_before_each(before_fork);
     }
+
     let root = root();
     let _locked = lock();
     let entry = Entry::of(path).or_else(|| Entry::with_hash(0))?;
+
     // Relaxed, both: see `Entry`.
     entry.path.store(hash(path), Ordering::Relaxed);
     entry.root.store(root, Ordering::Relaxed);
@@ -129,6 +131,7 @@ pub(super) fn note(path: &Path, file: &File, id: FileId) -> Option<FileRef> {
         // Relaxed: see `Entry`.
         word.store(u64::from_ne_bytes(*bytes), Ordering::Relaxed);
     }
+
     entry.shared.replace(file.as_fd(), id);
     Some(entry.new_ref())
 }

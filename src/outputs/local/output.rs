@@ -90,6 +90,7 @@ impl Output {
         let Some(Parts { sink, renderer, printer }) = self.ready(&mut parts) else {
             return written;
         };
+
         if !printer.is_slow() && printer.render(renderer, batch, 0..1, true) {
             let write = &mut |_, run: Run<'_>| sink.write_directly(run, deadline);
             // The writer thread meets any error again, and the sender reports it.
@@ -118,12 +119,14 @@ impl Output {
         if printer.is_slow() || !printer.render(renderer, batch, wanted, true) {
             return written;
         }
+
         // Relaxed, both: the time only feeds the statistics and bounds a wait.
         self.began_at.store(clock::monotonic_nanos().max(1), Ordering::Relaxed);
         let (instance, number) = first;
         let write = &mut |done, run: Run<'_>| sink.write_at_once((instance, number + done), run);
         let _met_again_by_the_writer_thread =
             printer.print(write, &mut |records, bytes| written.add(records, bytes));
+
         // Relaxed: as above.
         self.began_at.store(0, Ordering::Relaxed);
         written
@@ -165,6 +168,7 @@ impl Output {
         let taken = parts.take();
         self.abandon();
         drop(parts);
+
         if let Some(mut parts) = taken {
             parts.sink.maintain();
             parts.sink.close(end);
@@ -224,6 +228,7 @@ impl Output {
         Some(parts)
     }
 
+    // Out of line, because `ready` runs for every write and needs this only once.
     #[cold]
     #[inline(never)]
     fn new_parts(&self) -> Box<Parts> {

@@ -58,15 +58,17 @@ impl Printer {
             }
             body = &self.decompressed;
         }
+
         let mut records = RecordIter::new(&header, body);
         if wanted.start > 0 {
             records.nth(wanted.start - 1);
         }
         let reaches_end = i32::try_from(wanted.end) == Ok(header.record_count);
         while self.lines.all().count() < wanted.len() {
-            let record = match is_own {
-                true => records.next_unvalidated(),
-                false => records.next().and_then(Result::ok),
+            let record = if is_own {
+                records.next_unvalidated()
+            } else {
+                records.next().and_then(Result::ok)
             };
             let Some(record) = record else { break };
             renderer.append(&mut self.lines, &record, is_own);
@@ -74,6 +76,7 @@ impl Printer {
                 renderer.append_finished(&mut self.lines, &mut records);
             }
         }
+
         self.decompressed.clear();
         self.decompressed.shrink_to(RETAINED_BYTES_MAX);
         self.lines.all().count() == wanted.len()
@@ -99,6 +102,7 @@ impl Printer {
             if self.was_last_write_slow {
                 self.slow_at = Some(end);
             }
+
             let count = written?;
             if count == 0 {
                 return Ok(false);

@@ -13,9 +13,10 @@
 //!
 //! The redo log, and not the spool, holds the write in progress, because any writer must be able to
 //! complete a torn line before it appends or rotates. The last batch of a killed process is
-//! repeated if the redo log is deleted, or if 1,024 other processes write to the file before its
-//! spool is recovered. A redo log stays, without any lines, if a killed run is never recovered
-//! or an earlier release has written to it. It can be deleted while no process uses the log.
+//! repeated if the redo log is deleted, or if [`RECEIPTS_MAX`] other processes write to the file
+//! before its spool is recovered. A redo log stays, without any lines, if a killed run is never
+//! recovered or an earlier release has written to it. It can be deleted while no process uses the
+//! log.
 //!
 //! # Layout
 //!
@@ -137,13 +138,15 @@ pub(super) struct Intent {
 impl Intent {
     fn encode(&self) -> [u8; HEADER_BYTES] {
         let Self { offset, skipped, index, length, crc, .. } = *self;
-        let numbers = [self.is_pending.into(), offset, skipped, index, length, crc];
+        let numbers = [u64::from(self.is_pending), offset, skipped, index, length, crc];
         let numbers = numbers.map(u64::to_le_bytes);
+
         let mut header = [0; HEADER_BYTES];
         header[..4].copy_from_slice(&MAGIC);
         header[8..56].copy_from_slice(numbers.as_flattened());
         header[56..72].copy_from_slice(&self.file.0);
         header[72..][..RECEIPT_USED_BYTES].copy_from_slice(&self.receipt.encode());
+
         let crc = crc32c(&header[8..]);
         header[4..8].copy_from_slice(&crc.to_le_bytes());
         header
@@ -156,9 +159,14 @@ impl Intent {
             && array(header, 4) == crc32c(&header[8..HEADER_BYTES]).to_le_bytes()
             && index < RECEIPTS_MAX as u64
             && skipped <= length;
-        let (file, receipt) = (FileId(array(header, 56)), Receipt::decode(&header[72..]));
+        if !is_valid {
+            return None;
+        }
+
         let is_pending = is_pending != 0;
-        is_valid.then_some(Self { is_pending, file, offset, skipped, receipt, index, length, crc })
+        let file = FileId(array(header, 56));
+        let receipt = Receipt::decode(&header[72..]);
+        Some(Self { is_pending, file, offset, skipped, receipt, index, length, crc })
     }
 }
 
@@ -272,6 +280,7 @@ impl RedoLog {
         let file = self.lock.file_as_last_checked()?;
         // It may be a new file.
         self.copied_access = None;
+
         self.head.clear();
         self.head.resize(LINES_OFFSET, 0);
         let length = file.metadata()?.len().min(LINES_OFFSET as u64) as usize;
@@ -337,17 +346,20 @@ impl RedoLog {
                 return (index, receipt);
             }
         }
+
         let table = self.head[HEADER_BYTES..].as_chunks::<RECEIPT_BYTES>().0.iter().enumerate();
         let decode =
             |(index, bytes): (usize, &[u8; RECEIPT_BYTES])| (index, Receipt::decode(bytes));
         let own = table.clone().filter(|(_, bytes)| bytes.starts_with(&instance.0)).map(decode);
         let covering = own.filter(|(_, it)| (it.records.start..=it.records.end).contains(&number));
-        covering.max_by_key(|(_, it)| it.records.end).unwrap_or_else(|| {
-            let rank = |it: &Receipt| (Some((it.instance, it.records.end)) != obsolete, it.time_ms);
-            let oldest = table.map(decode).min_by_key(|(_, it)| rank(it));
-            let index = oldest.map_or(0, |(index, _)| index);
-            (index, Receipt { instance, records: number..number, time_ms: 0 })
-        })
+        if let Some(found) = covering.max_by_key(|(_, it)| it.records.end) {
+            return found;
+        }
+
+        let rank = |it: &Receipt| (Some((it.instance, it.records.end)) != obsolete, it.time_ms);
+        let oldest = table.map(decode).min_by_key(|(_, it)| rank(it));
+        let index = oldest.map_or(0, |(index, _)| index);
+        (index, Receipt { instance, records: number..number, time_ms: 0 })
     }
 
     /// Copies the `lines` of the next write into the redo log, and returns an `Intent` that
@@ -358,9 +370,16 @@ impl RedoLog {
     /// pending.
     pub(super) fn stage(&self, lines: &[u8], index: usize, receipt: Receipt) -> io::Result<Intent> {
         self.lock.file_as_last_checked()?.write_all_at(lines, LINES_OFFSET as u64)?;
-        let (index, length, crc) = (index as u64, lines.len() as u64, crc32c(lines).into());
-        let file = FileId::default();
-        Ok(Intent { is_pending: true, file, offset: 0, skipped: 0, receipt, index, length, crc })
+        Ok(Intent {
+            is_pending: true,
+            file: FileId::default(),
+            offset: 0,
+            skipped: 0,
+            receipt,
+            index: index as u64,
+            length: lines.len() as u64,
+            crc: crc32c(lines).into(),
+        })
     }
 
     pub(super) fn save(&mut self, intent: &Intent) -> io::Result<()> {
@@ -406,10 +425,10 @@ impl RedoLog {
 
     /// Discards the copy of the latest write, unless that is pending.
     pub(super) fn discard_lines(&self) -> io::Result<()> {
-        match self.is_pending() {
-            true => Ok(()),
-            false => self.lock.file_as_last_checked()?.set_len(LINES_OFFSET as u64),
+        if self.is_pending() {
+            return Ok(());
         }
+        self.lock.file_as_last_checked()?.set_len(LINES_OFFSET as u64)
     }
 
     /// Deletes a redo log that is not needed.

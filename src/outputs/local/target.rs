@@ -66,7 +66,7 @@ impl LocalTarget {
             let dir = hop.parent()?;
             let is_dir = |other: &str| {
                 let real = fs::canonicalize(dir).ok();
-                dir == Path::new(other) || real.is_some() && real == fs::canonicalize(other).ok()
+                dir == Path::new(other) || (real.is_some() && real == fs::canonicalize(other).ok())
             };
             match hop.file_name()?.to_str()? {
                 "stdout" if is_dir("/dev") => Some(Self::Stdout),

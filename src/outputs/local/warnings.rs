@@ -49,9 +49,9 @@ impl FileWarnings {
     pub(super) fn add(&self, fault: Fault, error: &io::Error) {
         let now = Moment(clock::monotonic_nanos());
         let mut entries = self.0.lock();
-        let may_repeat = fault != Fault::NoRedoLog;
-        entries
-            .retain(|it| !(it.fault == fault && may_repeat && now.since(it.warned_at) >= INTERVAL));
+        if fault != Fault::NoRedoLog {
+            entries.retain(|it| it.fault != fault || now.since(it.warned_at) < INTERVAL);
+        }
         if entries.iter().all(|entry| entry.fault != fault) {
             let message = format!("{error}; {}", fault.consequence());
             entries.push(Entry { fault, warned_at: now, pending: Some(message) });

@@ -153,14 +153,17 @@ impl Writer {
     fn push(&mut self, task: Task) {
         let mut queue = self.worker.queue.lock();
         if !queue.has_thread {
-            // The previous thread has only to return.
-            self.thread.take().map(Thread::join);
+            if let Some(previous) = self.thread.take() {
+                // It has only to return.
+                previous.join();
+            }
             let worker = Arc::clone(&self.worker);
             // The thread inherits the mask, so SIGPIPE and SIGXFSZ become errors.
             let _blocked = signals::block_all();
             self.thread = own_thread::start("logdrive-write", move || worker.run()).ok();
             queue.has_thread = self.thread.is_some();
         }
+
         if queue.has_thread {
             queue.tasks.push_back(task);
             drop(queue);
@@ -245,9 +248,11 @@ impl Worker {
 
     fn finish(&self, job: Job) {
         // Unwind safety: the redo log makes a retry safe at any point.
-        let outcome = catch_unwind(AssertUnwindSafe(|| self.write(job)))
-            .unwrap_or_else(|_| Err(io::Error::other("the writer has panicked")))
-            .unwrap_or_else(Outcome::Failed);
+        let outcome = match catch_unwind(AssertUnwindSafe(|| self.write(job))) {
+            Ok(Ok(outcome)) => outcome,
+            Ok(Err(error)) => Outcome::Failed(error),
+            Err(_) => Outcome::Failed(io::Error::other("the writer has panicked")),
+        };
         if !self.is_cancelled() {
             self.progress.lock().outcome = Some(outcome);
             self.output.on_finished();
@@ -272,6 +277,7 @@ impl Worker {
         if !frame.is_intact() {
             return Ok(Outcome::Unreadable);
         }
+
         let display = self.output.display;
         let mut former_renderer = former_style.map(|style| Renderer::new(style, display));
         let renderer = former_renderer.as_mut().unwrap_or(renderer);
@@ -281,6 +287,7 @@ impl Worker {
         let is_readable = printer.render(renderer, batch, wanted, is_own);
         // A blocked write must not keep the frame's segment from being reused.
         drop(frame);
+
         let mut former_sink = former_file.and_then(|path| self.former_sink(path));
         let sink = former_sink.as_mut().unwrap_or(sink);
         let write = &mut |done, run: Run<'_>| {
@@ -293,6 +300,7 @@ impl Worker {
         if !printer.print(write, on_written)? {
             return Err(io::ErrorKind::Interrupted.into());
         }
+
         if !is_readable {
             return Ok(Outcome::Unreadable);
         }

@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 
 use crate::batch::{Headers, RecordView};
-use crate::outputs::local::line::{KEY, split_headers};
+use crate::outputs::local::line::{KEY, Split, split_headers};
 use crate::primitives::clock::{UtcMillis, UtcNanos};
 use crate::primitives::names::is_reserved;
 use crate::primitives::zone::Zone;
@@ -38,6 +38,7 @@ impl DefaultLine {
         if !is_same_time || self.nanos.is_some() {
             self.set_time(record.timestamp_ms);
         }
+
         out.extend_from_slice(&self.time);
         out.extend_from_slice(&self.severity);
         append_part(out, line::without_line_ending(record.value.unwrap_or_default()));
@@ -50,10 +51,12 @@ impl DefaultLine {
     fn read_headers(&mut self, record: &RecordView<'_>) {
         self.headers.clear();
         self.headers.extend_from_slice(record.headers().as_bytes());
-        let (severity, nanos, attributes) = split_headers(record);
+
+        let Split { severity, nanos, attributes } = split_headers(record);
         self.nanos = nanos;
         self.severity.clear();
         append_part(&mut self.severity, severity.unwrap_or_default());
+
         if copy_bare(&mut self.attributes, &attributes).is_some() {
             return;
         }
@@ -69,6 +72,8 @@ impl DefaultLine {
     fn set_time(&mut self, millis: i64) {
         let last_second = self.time_ms.map(|last| last.div_euclid(1000));
         self.time_ms = self.nanos.is_none().then_some(millis);
+
+        // Within one second, only the digits of the fraction change.
         if self.nanos.is_none()
             && last_second == Some(millis.div_euclid(1000))
             && let Some(point) = self.time.iter().rposition(|byte| *byte == b'.')
@@ -78,14 +83,23 @@ impl DefaultLine {
             *digits = [100, 10, 1].map(|unit| b'0' + (fraction / unit % 10) as u8);
             return;
         }
+
         let Self { zone, buffer: out, .. } = self;
         out.clear();
-        // None of these can fail.
         match self.nanos {
-            Some(nanos) if zone.is_default() => _ = write!(out, "{}", UtcNanos(nanos)),
-            None if zone.is_default() => _ = write!(out, "{}", UtcMillis(millis)),
-            Some(nanos) => _ = zone.write(out, "%FT%T%.9f%:z", nanos.into()),
-            None => _ = zone.write(out, "%FT%T%.3f%:z", i128::from(millis) * 1_000_000),
+            Some(nanos) if zone.is_default() => {
+                let _infallible = write!(out, "{}", UtcNanos(nanos));
+            }
+            None if zone.is_default() => {
+                let _infallible = write!(out, "{}", UtcMillis(millis));
+            }
+            Some(nanos) => {
+                let _format_is_valid = zone.write(out, "%FT%T%.9f%:z", nanos.into());
+            }
+            None => {
+                let nanos = i128::from(millis) * 1_000_000;
+                let _format_is_valid = zone.write(out, "%FT%T%.3f%:z", nanos);
+            }
         }
         out.as_bytes().clone_into(&mut self.time);
     }
@@ -98,9 +112,10 @@ fn append_part(out: &mut Vec<u8>, part: &[u8]) {
         return;
     }
     out.push(b' ');
-    match line::is_printable(part) {
-        true => out.extend_from_slice(part),
-        false => out.extend_from_slice(line::plain(part).as_bytes()),
+    if line::is_printable(part) {
+        out.extend_from_slice(part);
+    } else {
+        out.extend_from_slice(line::plain(part).as_bytes());
     }
 }
 
@@ -132,11 +147,13 @@ fn copy_bare(out: &mut Vec<u8>, headers: &Headers<'_>) -> Option<()> {
     out.clear();
     out.extend_from_slice(encoded);
     let text = &mut out[..encoded.len()];
+
     // A zig-zag varint of one byte, which is neither 0 nor negative.
     let length_at = |at: usize| {
         let byte = *encoded.get(at)?;
         (byte & 0x81 == 0 && byte > 0).then_some(usize::from(byte >> 1))
     };
+
     let mut separators = 0;
     let mut at = 0;
     while at < encoded.len() {

@@ -41,16 +41,22 @@ fn is_foreign(pattern: &str) -> bool {
         names.iter().any(|name| known_names.contains(name))
             || known_texts.iter().any(|known| text.contains(known))
     };
+
     let has_message = text.contains("{message");
     let has_foreign_message = shows(&MESSAGE_NAMES, &MESSAGE_TEXTS);
     let has_time = times.iter().any(|time| !is_foreign_time(time));
     let has_foreign_time =
         times.iter().any(|time| is_foreign_time(time)) || shows(&TIME_NAMES, &TIME_TEXTS);
+
     if Layout::parse(pattern).is_err() {
         let has_foreign_part = has_foreign_time || !names.is_empty() || has_foreign_markup(&text);
-        return has_foreign_message || has_message && has_foreign_part;
+        return has_foreign_message || (has_message && has_foreign_part);
     }
-    !unescaped.contains('{') || has_foreign_time && !has_time || has_foreign_message && !has_message
+
+    let has_placeholder = unescaped.contains('{');
+    let loses_time = has_foreign_time && !has_time;
+    let loses_message = has_foreign_message && !has_message;
+    !has_placeholder || loses_time || loses_message
 }
 
 /// Returns `pattern` without the formats of its times, and those formats with their colons.

@@ -58,9 +58,11 @@ impl Formatter {
             let given = std::mem::take(text);
             line::append_indented(text, given.as_bytes());
         }
-        let defaults = match zone.is_default() {
-            true => ["%FT%T%.3fZ", "%FT%T%.9fZ"],
-            false => ["%FT%T%.3f%:z", "%FT%T%.9f%:z"],
+
+        let defaults = if zone.is_default() {
+            ["%FT%T%.3fZ", "%FT%T%.9fZ"]
+        } else {
+            ["%FT%T%.3f%:z", "%FT%T%.9f%:z"]
         };
         let formats = defaults.into_iter().chain(layout.time_formats.iter().map(String::as_str));
         let times = formats.map(|format| TimeFormat::new(format, zone)).collect();
@@ -81,6 +83,7 @@ impl Formatter {
         let trace = find(STACK_TRACE);
         let out = &mut self.line;
         out.clear();
+
         for Part { text, source, column } in &self.layout.parts {
             out.push_str(text);
             let start = out.len();
@@ -107,6 +110,7 @@ impl Formatter {
                         out,
                         event.attributes.clone().filter(|it| is_shown(it.0)),
                     );
+                    // Each attribute begins with a space, which the first does not need.
                     if out.len() > start {
                         out.remove(start);
                     }
@@ -121,6 +125,7 @@ impl Formatter {
                 }
             }
         }
+
         out.push_str(&self.layout.end);
         if let Some(trace) = trace {
             out.push_str("\n\t");
@@ -141,6 +146,7 @@ impl Formatter {
         if position(STACK_TRACE).is_some() || messages.count() != 1 {
             return None;
         }
+
         for Part { text, source, column } in &self.layout.parts {
             out.constant.extend_from_slice(text.as_bytes());
             let mut constant = String::new();
@@ -176,6 +182,7 @@ impl Formatter {
             if !is_field(&self.layout, name, false) {
                 continue;
             }
+
             let variable = pattern.outline.variable(index);
             let mut field = String::new();
             line::append_attributes(&mut field, [(name, variable.is_none().then_some(value))]);

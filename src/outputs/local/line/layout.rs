@@ -55,6 +55,7 @@ impl Layout {
         if pattern.contains(|character: char| character.is_control() && character != '\t') {
             return Err("a pattern without line breaks or other control characters".to_owned());
         }
+
         let mut parts = Vec::new();
         let mut time_formats = Vec::new();
         let mut text = String::new();
@@ -67,6 +68,7 @@ impl Layout {
                 rest = &rest[2..];
                 continue;
             }
+
             let Some((inside, after)) = rest.strip_prefix('{').and_then(|it| it.split_once('}'))
             else {
                 return Err("matching braces; write {{ or }} for a brace itself".to_owned());
@@ -75,6 +77,7 @@ impl Layout {
             parts.push(Part { text: std::mem::take(&mut text), source, column });
             rest = after;
         }
+
         let omitted = Vec::from(LOCATION.map(str::to_owned));
         let mut layout = Self { parts, end: text + rest, time_formats, omitted };
         let shown = Vec::from_iter(layout.attributes().map(str::to_owned));
@@ -133,6 +136,7 @@ fn parse_placeholder(
     let sized = split.and_then(|(head, tail)| Some((head, parse_column(tail)?)));
     let (head, mut column) = sized.unwrap_or((inside, Column::default()));
     column.is_file_name = head == "file";
+
     let attribute = |names: &[&str]| Source::Attribute(names.iter().map(|&it| it.into()).collect());
     let source = match head.split_once(':') {
         Some(("time", format)) => {
@@ -168,6 +172,7 @@ fn parse_column(text: &str) -> Option<Column> {
         let is_number = digits.bytes().all(|byte| byte.is_ascii_digit());
         digits.parse().ok().filter(|width| is_number && *width <= WIDTH_MAX)
     };
+
     let mut column = Column::default();
     let mut rest = text;
     if let Some((before, digits)) = text.split_once('.') {
@@ -177,6 +182,7 @@ fn parse_column(text: &str) -> Option<Column> {
         }
         rest = before;
     }
+
     for (sign, alignment) in
         [('<', Alignment::Left), ('^', Alignment::Centre), ('>', Alignment::Right)]
     {

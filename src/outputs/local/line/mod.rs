@@ -16,7 +16,7 @@
 //!
 //! If the layout has an unknown placeholder or an unmatched brace, the client does not open, and
 //! the error names the mistake. A layout without any placeholder, or in the syntax of Python,
-//! Logback, Log4j, spdlog or loguru, is ignored. You then get the default line, and a warning that
+//! Logback, Log4j, spdlog or loguru, is ignored. The default line is then used, and a warning
 //! suggests the corrected option.
 //!
 //! The time zone is loaded when the client opens. `local` follows `TZ`, and in Java the JVM's
@@ -110,6 +110,7 @@ impl Renderer {
         let value = record.value.unwrap_or_default();
         let start = out.len();
         let form = if self.json.is_some() { Form::Message } else { form_of(record) };
+
         match form {
             Form::Verbatim => {
                 out.extend_from_slice(value);
@@ -124,6 +125,7 @@ impl Renderer {
             Form::Finished => line::append_finished(out, value),
             Form::Message => self.format(out, record, is_own),
         }
+
         self.formatting.note(LineForm::of_utf8(&out[start..]));
         out.push(b'\n');
         lines.end_record(record.timestamp_ms);
@@ -135,6 +137,7 @@ impl Renderer {
 
     /// Appends the leading `records` as long as they are lines of a layout, which this process must
     /// have made. It is a faster [`Renderer::append`] for the usual record.
+    // Out of line, so that this loop is optimized apart from the printer's.
     #[inline(never)]
     pub(super) fn append_finished(&self, lines: &mut Lines, records: &mut RecordIter<'_>) {
         /// The encoded header `logdrive.line` without a value.
@@ -153,6 +156,7 @@ impl Renderer {
             last = Some(line);
             rest = next;
         }
+
         *records = rest;
         if let Some(line) = last {
             self.formatting.note(LineForm::of_utf8(line));
@@ -168,6 +172,7 @@ impl Renderer {
             lines.has_verbatim = true;
             return lines.end_record(record.timestamp_ms);
         }
+
         let LineForm { is_json, utf16, .. } = form;
         let mut notice = Vec::new();
         match form_of(record) {
@@ -183,6 +188,7 @@ impl Renderer {
                 line::append_finished(&mut notice, record.value.unwrap_or_default());
             }
         }
+
         notice.push(b'\n');
         if let Some(order) = utf16 {
             notice = order.encode(&notice);
@@ -194,6 +200,7 @@ impl Renderer {
 
     /// Appends `record` as text or JSON. A value that is already a suitable JSON document is used
     /// as the line of a JSON output.
+    // Out of line, because `append` is always inlined and mostly copies a finished line.
     #[inline(never)]
     fn format(&mut self, out: &mut Vec<u8>, record: &RecordView<'_>, is_own: bool) {
         let value = record.value.unwrap_or_default();
@@ -209,14 +216,16 @@ impl Renderer {
                 append_json(out, &record.message());
             }
             Some((_, encoder)) => {
-                let (severity, nanos, attributes) = parts(record);
+                let Split { severity, nanos, attributes } = parts(record);
                 self.fields.clear();
                 for (name, value) in attributes.filter(|(name, _)| !is_reserved(name)) {
                     self.fields.push(name, Value::String(value.unwrap_or_default()));
                 }
+
                 let millis = u64::try_from(record.timestamp_ms).unwrap_or(0);
                 let nanos = nanos.unwrap_or(millis.saturating_mul(1_000_000));
-                let (fields, resource) = (self.fields.fields(), Fields::default());
+                let fields = self.fields.fields();
+                let resource = Fields::default();
                 let entry = Entry { nanos, severity, text: &record.message(), fields, resource };
                 self.document.clear();
                 encoder.write(&mut self.document, &entry);
@@ -255,13 +264,14 @@ fn append_in_layout(
     record: &RecordView<'_>,
     pid: Option<u32>,
 ) {
-    let (severity, header_nanos, attributes) = parts(record);
+    let Split { severity, nanos: header_nanos, attributes } = parts(record);
     let event_time = attributes.clone().find(|(name, _)| *name == EVENT_TIME.as_bytes());
     let event_nanos = event_time.and_then(|(_, digits)| exact_nanos(record, digits?));
     let nanos = match header_nanos.or(event_nanos) {
         Some(exact) => (exact % NANOS_PER_SECOND) as u32,
         None => record.timestamp_ms.rem_euclid(1000) as u32 * 1_000_000,
     };
+
     let text = formatter.format(&Event {
         second: record.timestamp_ms.div_euclid(1000),
         nanos,
@@ -282,25 +292,33 @@ fn exact_nanos(record: &RecordView<'_>, digits: &[u8]) -> Option<u64> {
 
 pub(crate) type Attribute<'a> = (&'a [u8], Option<&'a [u8]>);
 
-/// Splits a record into its severity, its Unix time in nanoseconds if it has a time header, and its
-/// other headers.
+/// The headers of a record, by their role.
+struct Split<'a, A> {
+    severity: Option<&'a [u8]>,
+    /// The Unix time in nanoseconds, if the record has a time header.
+    nanos: Option<u64>,
+    attributes: A,
+}
+
+/// Splits a record's headers into its severity, its time and the others.
 ///
 /// Only leading headers count as the severity and time. A later header with one of those names is
 /// an ordinary attribute.
 #[inline(always)]
-fn split_headers<'a>(record: &RecordView<'a>) -> (Option<&'a [u8]>, Option<u64>, Headers<'a>) {
+fn split_headers<'a>(record: &RecordView<'a>) -> Split<'a, Headers<'a>> {
     let mut headers = record.headers();
     let mut severity = None;
     if let Some((value, rest)) = leading(&headers, SEVERITY_HEADER) {
         severity = value;
         headers = rest;
     }
+
     if let Some((Some(digits), rest)) = leading(&headers, TIME_HEADER)
         && let Some(nanos) = exact_nanos(record, digits)
     {
-        return (severity, Some(nanos), rest);
+        return Split { severity, nanos: Some(nanos), attributes: rest };
     }
-    (severity, None, headers)
+    Split { severity, nanos: None, attributes: headers }
 }
 
 /// If the first header that is not reserved has this `name`, returns its value and those after it.
@@ -316,12 +334,11 @@ fn leading<'a>(headers: &Headers<'a>, name: &[u8]) -> Option<(Option<&'a [u8]>, 
 }
 
 /// Like [`split_headers`], but returns the attributes, which include the record's key.
-fn parts<'a>(
-    record: &RecordView<'a>,
-) -> (Option<&'a [u8]>, Option<u64>, impl Iterator<Item = Attribute<'a>> + Clone) {
-    let (severity, nanos, headers) = split_headers(record);
+fn parts<'a>(record: &RecordView<'a>) -> Split<'a, impl Iterator<Item = Attribute<'a>> + Clone> {
+    let Split { severity, nanos, attributes: headers } = split_headers(record);
     let key = record.key.map(|key| (KEY, Some(key)));
-    (severity, nanos, key.into_iter().chain(headers.filter(|(name, _)| !is_reserved(name))))
+    let attributes = key.into_iter().chain(headers.filter(|(name, _)| !is_reserved(name)));
+    Split { severity, nanos, attributes }
 }
 
 fn colour(severity: &[u8]) -> Option<&'static str> {
@@ -351,6 +368,7 @@ fn append_json(out: &mut Vec<u8>, json: &[u8]) {
     if line::is_printable(json) {
         return out.extend_from_slice(json);
     }
+
     for character in String::from_utf8_lossy(json).chars() {
         match character {
             // These can only be white space between tokens.

@@ -94,6 +94,7 @@ impl Archive {
         if now() < self.rotate_at || FileId::at(path) != Some(id) {
             return false;
         }
+
         if let Err(error) = self.rename(path, written_ms, now_ms) {
             self.warnings.add(Fault::NotRotated, &failed("rotate", path, &error));
             self.rotate_at = now().after(RETRY_AFTER);
@@ -121,9 +122,12 @@ impl Archive {
         written_ms: u64,
         now_ms: u64,
     ) -> io::Result<()> {
-        if let Some(Err(error)) = self.rotation.pattern.as_ref().map(|it| names::claim(path, it)) {
+        if let Some(pattern) = &self.rotation.pattern
+            && let Err(error) = names::claim(path, pattern)
+        {
             self.warnings.add(Fault::PatternTaken, &error);
         }
+
         let names = Names::new(path, &self.rotation);
         let target = names.next(written_ms, now_ms)?;
         create_directory_of(&target)?;
@@ -140,14 +144,18 @@ impl Archive {
     fn maintain(&mut self, path: &Path, now_ms: u64) {
         self.maintain_at = now().after(MAINTENANCE_INTERVAL);
         prune(path, &self.rotation, &self.warnings, now_ms);
+
         let waiting = Names::new(path, &self.rotation).waiting();
         let mut state = self.state.lock();
         state.has_work = self.rotation.compresses || waiting.is_ok_and(|it| !it.is_empty());
         if !state.has_work || state.is_running {
             return;
         }
-        let (path, rotation) = (path.to_owned(), self.rotation.clone());
-        let (shared, warnings) = (self.state.clone(), self.warnings.clone());
+
+        let path = path.to_owned();
+        let rotation = self.rotation.clone();
+        let shared = self.state.clone();
+        let warnings = self.warnings.clone();
         let run = move || copy_while_there_is_work(&path, &rotation, &shared, &warnings);
         match own_thread::start("logdrive-gzip", run) {
             Ok(thread) => {
@@ -187,6 +195,7 @@ fn prune(path: &Path, rotation: &Rotation, warnings: &FileWarnings, now_ms: u64)
     if rotation.keep.is_none() && rotation.age.is_none() && rotation.total_bytes.is_none() {
         return;
     }
+
     let names = Names::new(path, rotation);
     // Waiting files are counted apart, because one of them may have its copy already.
     for files in [names.list(now_ms), names.waiting()] {
@@ -209,11 +218,12 @@ fn remove_surplus(
         let modified = Duration::from_secs(u64::try_from(metadata.mtime()).unwrap_or(0));
         let age = Duration::from_millis(now_ms).saturating_sub(modified);
         total_bytes += metadata.len();
-        let is_surplus = rotation.keep.is_some_and(|keep| newer >= keep as usize)
-            || rotation.age.is_some_and(|max| age > max)
-            // A program that tails the log may still be reading the newest.
-            || rotation.total_bytes.is_some_and(|max| total_bytes > max && newer > 0);
-        if is_surplus {
+
+        let is_beyond_count = rotation.keep.is_some_and(|keep| newer >= keep as usize);
+        let is_too_old = rotation.age.is_some_and(|max| age > max);
+        // A program that tails the log may still be reading the newest.
+        let is_beyond_size = newer > 0 && rotation.total_bytes.is_some_and(|max| total_bytes > max);
+        if is_beyond_count || is_too_old || is_beyond_size {
             // A file that cannot be deleted does not keep the others.
             let removed = names.remove(file);
             outcome = outcome.and(removed);
@@ -257,12 +267,17 @@ fn copy_all(
     let of_newest = || names.list(wall_ms()).ok()?.last()?.metadata().next();
     let model = of_newest().or_else(|| fs::metadata(path).ok());
     let copier = Copier::lock(path, model, &names, is_cancelled)?;
+
     // A failure ends the moves, so that the indexes stay in order.
-    let mut outcome = names.waiting()?.iter().try_for_each(|file| {
-        unless_gone(file, copier.relocate(file))?;
+    let mut outcome = Ok(());
+    for file in &names.waiting()? {
+        outcome = unless_gone(file, copier.relocate(file));
+        if outcome.is_err() {
+            break;
+        }
         prune(path, rotation, warnings, wall_ms());
-        Ok(())
-    });
+    }
+
     let mut files = if rotation.compresses { names.list(wall_ms())? } else { Vec::new() };
     files.pop();
     // The oldest comes first, so that an interrupted file is the next one again.
@@ -272,6 +287,7 @@ fn copy_all(
         }
         outcome = outcome.and(unless_gone(&file, copier.compress(&file)));
     }
+
     if is_cancelled() {
         return Err(ErrorKind::Interrupted.into());
     }

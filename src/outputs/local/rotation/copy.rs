@@ -99,6 +99,7 @@ impl<'a> Copier<'a> {
         if FileId::at(&target).is_none() {
             return self.replace(file, &source, &target, Encoding::Gzip);
         }
+
         // A crash may have come between the last two steps.
         if !self.has_same_lines(&source, &open_to_read(&target)?)? {
             let message = format!("{} exists with other lines; rename it", target.display());
@@ -111,11 +112,13 @@ impl<'a> Copier<'a> {
     pub(super) fn relocate(&self, file: &Rotated) -> io::Result<()> {
         let source = open_to_read(&file.plain)?;
         let (target, previous) = self.names.next_by_pattern(file.time_ms)?;
+
         // A crash may have come between the last two steps.
         let copied = self.progress_of(&source.get()?.metadata()?).map(|it| it.target);
         if copied.is_some() && copied == previous.and_then(|path| FileId::at(&path)) {
             return fs::remove_file(&file.plain);
         }
+
         create_directory_of(&target)?;
         self.replace(file, &source, &target, Encoding::Plain)
     }
@@ -133,18 +136,21 @@ impl<'a> Copier<'a> {
             Some(resumed) => resumed,
             None => self.start(&partial, &metadata)?,
         };
+
         let appended = self.append_rest(source, &target, &mut progress, encoding);
         if appended.as_ref().is_err_and(|error| error.kind() != ErrorKind::Interrupted) {
             // The disk may be full.
             remove_if_exists(&partial)?;
         }
         appended?;
+
         target.get()?.set_modified(metadata.modified()?)?;
         target.get()?.sync_all()?;
         // This fails if the file was deleted meanwhile.
         if fs::symlink_metadata(&file.plain)?.len() != progress.source_bytes {
             return Err(io::Error::other(format!("{} is still written", file.plain.display())));
         }
+
         rename_to_unused(&partial, path)?;
         sync_parents(path)?;
         fs::remove_file(&file.plain)?;
@@ -159,7 +165,8 @@ impl<'a> Copier<'a> {
         compressed: &Descriptor<File>,
     ) -> io::Result<bool> {
         let mut decoder = MultiGzDecoder::new(compressed.get()?);
-        let (mut found, mut expected) = (vec![0; COPY_BYTES], vec![0; COPY_BYTES]);
+        let mut found = vec![0; COPY_BYTES];
+        let mut expected = vec![0; COPY_BYTES];
         let mut offset = 0;
         while !(self.is_cancelled)() {
             // The decoder reads without this check of the descriptor.
@@ -168,6 +175,7 @@ impl<'a> Copier<'a> {
             if length == 0 {
                 return Ok(offset == plain.get()?.metadata()?.len());
             }
+
             let read = plain.get()?.read_exact_at(&mut expected[..length], offset);
             if read.is_err() || found[..length] != expected[..length] {
                 return Ok(false);
@@ -192,6 +200,7 @@ impl<'a> Copier<'a> {
         if FileId::of(&found) != progress.target || found.len() < progress.target_bytes {
             return None;
         }
+
         target.set_len(progress.target_bytes).ok()?;
         target.seek(SeekFrom::End(0)).ok()?;
         Some((keep_open(target), progress))
@@ -201,9 +210,11 @@ impl<'a> Copier<'a> {
         // A file ID can be reused, so old progress must not outlive its files.
         self.lock.file()?.set_len(0)?;
         remove_if_exists(partial)?;
+
         let target = OpenOptions::new().write(true).create_new(true).mode(0o600).open(partial);
         let target = keep_open(target?);
         copy_access(target.get()?, partial, source, 0o777);
+
         let progress = Progress {
             source: FileId::of(source),
             target: FileId::of(&target.get()?.metadata()?),
@@ -261,6 +272,7 @@ impl<'a> Copier<'a> {
                 None => target.get()?.write_all(&buffer[..length])?,
             }
         }
+
         if let Some(encoder) = encoder {
             target.get()?.write_all(&encoder.finish()?)?;
         }

@@ -25,9 +25,9 @@
 //!
 //! Retention and compression apply only to names that the URL itself produces: those of its
 //! pattern, or else of its `rotate.name`, with any interval. A name in `.gz` counts only with
-//! compression. The archives of other programs therefore stay, and so do your own after you change
-//! these options. A hidden link reserves a pattern for one log. A second log with the same pattern
-//! gets a warning, and uses the default names.
+//! compression. The archives of other programs therefore stay, and so do those from before a change
+//! of these options. A hidden link reserves a pattern for one log. A second log with the same
+//! pattern gets a warning, and uses the default names.
 
 pub(super) mod archive;
 mod copy;
@@ -97,10 +97,12 @@ impl Rotation {
     fn period_around(&self, unix_ms: u64) -> Option<Range<i64>> {
         let interval = self.interval?;
         // When the clocks go back, only short intervals take place a second time.
-        let local_ms = match interval.length() < Duration::from_secs(3600) {
-            true => self.zone.local_ms(unix_ms),
-            false => self.zone.highest_local_ms(unix_ms),
+        let local_ms = if interval.length() < Duration::from_secs(3600) {
+            self.zone.local_ms(unix_ms)
+        } else {
+            self.zone.highest_local_ms(unix_ms)
         };
+
         let shows_period = self.names_periods || self.pattern.is_some();
         let start = self.start.or(shows_period.then_some(RotationStart::default()));
         Some(interval.around(local_ms, start))

@@ -97,12 +97,14 @@ impl<'a> Names<'a> {
             None => self.beside_log()?,
         };
         files.retain(|file| !self.is_log(&file.plain));
+
         // Other programs number their files from the newest, so an index alone gives no order.
         let are_only_numbered =
             files.iter().all(|it| it.naming == Naming::Pattern && it.time_ms == files[0].time_ms);
         let are_names_in_order = files.iter().all(|file| file.naming == files[0].naming)
             && !are_only_numbered
             && !files.first().is_some_and(|file| self.can_step_back(file.naming));
+
         sort::by_cached_key(&mut files, |file| {
             let modified = if are_names_in_order { None } else { file.modified() };
             (!file.is_in_future(now_ms), modified, file.time_ms, file.index)
@@ -120,11 +122,13 @@ impl<'a> Names<'a> {
         if self.pattern.is_some() {
             return Ok(self.next_by_pattern(self.local_ms(written_ms, now_ms))?.0);
         }
+
         let files = self.beside_log()?;
         if let Some(interval) = self.named_interval() {
             let stamp = period_stamp(period_format(interval));
             return Ok(self.next_beside_log(stamp, &files, self.local_ms(written_ms, now_ms)));
         }
+
         // Names ascend even if the clock steps back a little.
         let earlier =
             files.iter().filter(|it| it.naming == Naming::Time && !it.is_in_future(now_ms));
@@ -174,6 +178,7 @@ impl<'a> Names<'a> {
         for path in file.forms() {
             removed = removed.and(remove_if_exists(&path));
         }
+
         if let Some(pattern) = self.pattern.filter(|_| file.naming == Naming::Pattern) {
             let levels = pattern.sample().matches('/').count();
             let _not_empty =
@@ -199,7 +204,9 @@ impl<'a> Names<'a> {
 
     /// Returns the name that `entry` has without our compression, unless it is a symbolic link.
     fn plain_name(&self, entry: &fs::DirEntry) -> Option<String> {
-        entry.file_type().ok().filter(|kind| !kind.is_symlink())?;
+        if entry.file_type().ok()?.is_symlink() {
+            return None;
+        }
         let name = entry.file_name().into_string().ok()?;
         let plain = name.strip_suffix(GZIP).filter(|_| self.rotation.compresses);
         Some(plain.unwrap_or(&name).to_owned())
@@ -247,6 +254,7 @@ impl<'a> Names<'a> {
             patterns.extend([MONTH, DAY, HOUR, MINUTE, SECOND].map(period_stamp));
         }
         let names_times = self.pattern.is_none() && self.named_interval().is_none();
+
         let mut files = Vec::new();
         for entry in fs::read_dir(directory(self.log))? {
             let entry = entry?;
@@ -259,6 +267,7 @@ impl<'a> Names<'a> {
                 files.push(self.rotated(naming, position, self.log.with_file_name(name)));
             }
         }
+
         sort::ascending(&mut files);
         files.dedup();
         Ok(files)
@@ -285,6 +294,7 @@ impl<'a> Names<'a> {
                 }
             }
         }
+
         sort::ascending(&mut files);
         files.dedup();
         Ok(files)
@@ -301,6 +311,7 @@ pub(super) fn claim(log: &Path, pattern: &Pattern) -> io::Result<()> {
             .and_then(|()| if link.is_symlink() { fs::remove_file(&link) } else { Ok(()) })
             .and_then(|()| symlink(log, &link));
     }
+
     let Some(rival) = rival(log, pattern) else { return Ok(()) };
     Err(io::Error::other(format!(
         "{} has the same rotate.pattern as {}; change one, or delete {} if that log is retired",

@@ -41,6 +41,7 @@ impl Pattern {
                 "a file's path without `//`, `.` or `..` after a field, {EXAMPLE}"
             ));
         }
+
         let mut pattern = Self::of_formats("", "");
         pattern.base = base.into();
         pattern.compresses = plain != text;
@@ -94,6 +95,7 @@ impl Pattern {
         let (index, after) = rest.split_at_checked(index_bytes)?;
         let index =
             if index.is_empty() { 0 } else { index.trim_start_matches('.').parse().ok()? };
+
         let (missing_format, missing) = self.missing_fields();
         let format = format!("{}|{}|{missing_format}", self.before, self.after);
         let local_ms = zone::parse_local_ms(&format, &format!("{before}|{after}|{missing}"))?;
@@ -104,7 +106,7 @@ impl Pattern {
     pub(super) fn may_begin_with(&self, directory: &str) -> bool {
         let sample = self.sample();
         let is_alike = |(ours, other): (u8, u8)| {
-            ours == other || ours.is_ascii_alphanumeric() && other.is_ascii_alphanumeric()
+            ours == other || (ours.is_ascii_alphanumeric() && other.is_ascii_alphanumeric())
         };
         directory.len() < sample.len() && sample.bytes().zip(directory.bytes()).all(is_alike)
     }
@@ -122,6 +124,7 @@ impl Pattern {
             };
             Vec::from_iter(format.split("%%").map(glob_of_piece)).join("%")
         };
+
         let indexes: &[&str] =
             if self.index_digits.is_some() { &["[0-9]*"] } else { &["", ".[0-9]*"] };
         indexes
@@ -132,12 +135,16 @@ impl Pattern {
 
     /// Returns the format and the text that complete the fields to a date.
     fn missing_fields(&self) -> (&'static str, &'static str) {
-        match () {
-            () if self.has("dj") => ("", ""),
-            () if self.has("V") => ("%u", "1"),
-            () if self.has("mb") => ("%d", "01"),
-            () if self.has("Yy") => ("%m-%d", "01-01"),
-            () => ("%Y-%m-%d", "1970-01-01"),
+        if self.has("dj") {
+            ("", "")
+        } else if self.has("V") {
+            ("%u", "1")
+        } else if self.has("mb") {
+            ("%d", "01")
+        } else if self.has("Yy") {
+            ("%m-%d", "01-01")
+        } else {
+            ("%Y-%m-%d", "1970-01-01")
         }
     }
 
@@ -187,6 +194,7 @@ impl Pattern {
     }
 
     fn check_fields(&self) -> Result<(), String> {
+        /// Fields, those of which they need one, and how to name the latter in an error.
         const NEEDS: [(&str, &str, &str); 7] = [
             ("S", "M", "the minute (%M)"),
             ("M", "H", "the hour (%H); the month is %m"),
@@ -196,14 +204,17 @@ impl Pattern {
             ("V", "G", "the week's year (%G)"),
             ("G", "V", "the week (%V); the calendar year is %Y"),
         ];
+
         if self.fields.is_empty() && self.index_digits.is_none() {
             return Err(format!("a pattern with a date or an index (%i), {EXAMPLE}"));
         }
         if self.after.contains('/') {
             return Err("%i in the file's name, not in a directory".to_owned());
         }
-        if let Some((.., missing)) = NEEDS.iter().find(|it| self.has(it.0) && !self.has(it.1)) {
-            return Err(format!("names that never repeat, so add {missing}"));
+        for (fields, needed, name) in NEEDS {
+            if self.has(fields) && !self.has(needed) {
+                return Err(format!("names that never repeat, so add {name}"));
+            }
         }
         if self.has("V") && self.has("Yymb") && !self.has("dj") {
             return Err("a week (%G-W%V) without a month or %Y, which it may overlap".to_owned());

@@ -43,6 +43,7 @@ impl RotationInterval {
         if let Some(start) = start.filter(|_| self.is_whole_weeks()) {
             origin_ms += MONDAY_MS + start.weekday.unwrap_or(0) * DAY_MS;
         }
+
         match self {
             Self::Every(span) => {
                 let span_ms = span.as_millis() as i64;
@@ -83,6 +84,7 @@ impl RotationStart {
         if day.is_empty() {
             return Some(Self { weekday: None, time_of_day_ms: parse_time_of_day(time)? });
         }
+
         let weekday = (0..).zip(WEEKDAYS).find(|(_, name)| day == *name || day == &name[..3])?.0;
         // Some URL encoders write a space as a plus sign.
         let time_of_day_ms = match time.trim_start_matches([' ', '+']) {
