@@ -43,11 +43,14 @@ pub(super) fn check(endpoints: &[Endpoint]) -> Result<(), EndpointsError> {
     if endpoints.len() > ENDPOINTS_MAX {
         return Err(EndpointsError::TooMany { given: endpoints.len() });
     }
+
     let mut seen = VecSet::new();
-    match endpoints.iter().find(|endpoint| !seen.insert(endpoint.id)) {
-        Some(second) => Err(EndpointsError::Duplicate(second.id)),
-        None => Ok(()),
+    for endpoint in endpoints {
+        if !seen.insert(endpoint.id) {
+            return Err(EndpointsError::Duplicate(endpoint.id));
+        }
     }
+    Ok(())
 }
 
 /// One endpoint and the state of its resolution.

@@ -199,6 +199,11 @@ impl Lane {
         self.is_connecting() || self.phase == Phase::Ready
     }
 
+    /// Whether the lane is ready or draining, and so can have batches acknowledged.
+    pub(super) fn is_open(&self) -> bool {
+        matches!(self.phase, Phase::Ready | Phase::Draining { .. })
+    }
+
     /// Whether the lane needs a server, now or as soon as its connection has closed.
     pub(super) fn needs_server(&self) -> bool {
         matches!(self.phase, Phase::Backoff | Phase::Resolving { .. } | Phase::Closing { .. })
@@ -224,12 +229,15 @@ impl Lane {
     /// Whether the lane's limits on batches and bytes in flight allow another batch of `bytes`. A
     /// lane that was refused tests its server with one batch at a time.
     pub(super) fn has_room(&self, options: &Options, bytes: u32) -> bool {
+        if self.in_flight.is_empty() {
+            return true;
+        }
+
         let growth = self.latency.lowest.unwrap_or_default().as_millis() / BASE_ROUND_TRIP_MS;
         let growth = (growth as u64).min(options.in_flight_growth_max).max(1);
-        self.in_flight.is_empty()
-            || (!self.is_refusing
-                && self.in_flight.len() < options.in_flight_batches_max
-                && self.in_flight_bytes + u64::from(bytes) <= options.in_flight_bytes_max * growth)
+        !self.is_refusing
+            && self.in_flight.len() < options.in_flight_batches_max
+            && self.in_flight_bytes + u64::from(bytes) <= options.in_flight_bytes_max * growth
     }
 
     /// Returns how long the oldest batch has been in flight, or zero if there is none.
@@ -237,6 +245,12 @@ impl Lane {
         self.in_flight.front().map_or(Duration::ZERO, |oldest| now.since(oldest.since))
     }
 
+    /// Whether the lane's oldest batch is older than half the acknowledgement deadline.
+    pub(super) fn is_stalled(&self, now: Moment, options: &Options) -> bool {
+        self.oldest_age(now) > options.acknowledgement_deadline / 2
+    }
+
+    /// Counts a batch as in flight.
     pub(super) fn take(&mut self, now: Moment, batch: BatchReservation) {
         self.in_flight.push_back(InFlight { batch, since: now.max(self.throttled_until) });
         self.in_flight_bytes += u64::from(batch.bytes);
@@ -249,6 +263,7 @@ impl Lane {
     /// Replaces the newest batch if it has the token of `batch`, and returns the replaced estimate.
     pub(super) fn resize(&mut self, batch: BatchReservation) -> Option<BatchReservation> {
         let newest = self.in_flight.back_mut().filter(|it| it.batch.token == batch.token)?;
+
         let estimate = std::mem::replace(&mut newest.batch, batch);
         self.in_flight_bytes -= u64::from(estimate.bytes);
         self.in_flight_bytes += u64::from(batch.bytes);
@@ -265,10 +280,27 @@ impl Lane {
         Some(entry)
     }
 
+    /// Records the acknowledgement of a batch that [`Lane::remove_in_flight`] has returned, which
+    /// ends the lane's backoff.
+    pub(super) fn acknowledge(&mut self, now: Moment, entry: InFlight) {
+        let InFlight { batch, since } = entry;
+        let latency = now.since(since);
+        self.latency.sample(now, latency);
+        self.proven_rate = self.proven_rate.max(f64::from(batch.bytes) / latency.as_secs_f64());
+        self.totals.add(batch.records, batch.bytes);
+
+        self.progress(now);
+        self.acknowledged_at = Some(now);
+        self.is_refusing = false;
+        self.backoff.reset();
+        self.not_before = self.not_before.min(now);
+    }
+
     /// Postpones all deadlines, because the server throttles the lane until `until`.
     pub(super) fn mute(&mut self, until: Moment) {
         self.throttled_until = until;
         self.last_activity = self.last_activity.max(until);
+
         let waiting = self.in_flight.iter_mut().map(|entry| &mut entry.since);
         for since in waiting.chain(&mut self.heartbeat_at) {
             *since = until.max(*since);
@@ -285,6 +317,17 @@ impl Lane {
         self.proven_rate = 0.0;
         self.acknowledged_at = None;
         self.is_refusing = false;
+    }
+
+    /// Forgets the server and the batches in flight after the connection has ended. Returns the
+    /// `BatchReservation::token` of each of those batches.
+    pub(super) fn end_connection(&mut self) -> Vec<u64> {
+        let entries = std::mem::take(&mut self.in_flight);
+        self.in_flight_bytes = 0;
+        self.is_held = false;
+        self.is_retiring = false;
+        self.target = None;
+        entries.iter().map(|entry| entry.batch.token).collect()
     }
 
     /// Records that the server has sent data.

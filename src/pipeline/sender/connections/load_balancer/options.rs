@@ -76,7 +76,8 @@ impl Options {
     /// is already due when it is set.
     pub(super) fn bounded(self) -> Self {
         let at_least = |duration: Duration| duration.max(Duration::from_millis(1));
-        let moves = !self.one_lane_per_endpoint;
+        let rebinds = !self.one_lane_per_endpoint;
+
         Self {
             lanes: self.lanes.min(LANES_MAX),
             lanes_max: self.lanes_max.clamp(1, LANES_MAX),
@@ -85,9 +86,9 @@ impl Options {
             backoff_min: at_least(self.backoff_min),
             backoff_max: at_least(self.backoff_max),
             acknowledgement_deadline: at_least(self.acknowledgement_deadline),
-            rebind_bytes: self.rebind_bytes.filter(|_| moves),
-            rebind_records: self.rebind_records.filter(|_| moves),
-            rebind_interval: self.rebind_interval.filter(|_| moves).map(at_least),
+            rebind_bytes: self.rebind_bytes.filter(|_| rebinds),
+            rebind_records: self.rebind_records.filter(|_| rebinds),
+            rebind_interval: self.rebind_interval.filter(|_| rebinds).map(at_least),
             heartbeat_interval: at_least(self.heartbeat_interval),
             in_flight_batches_max: self.in_flight_batches_max.max(1),
             ..self

@@ -27,10 +27,12 @@ impl RebindLimit {
             records: options.rebind_records.map(|records| jittered(records, random)),
             ..Self::default()
         };
+
         if let Some(interval) = options.rebind_interval {
             let nanoseconds = u64::try_from(interval.as_nanos()).unwrap_or(u64::MAX);
             let lifetime = Duration::from_nanos(jittered(nanoseconds, random));
             limit.until = Some(now.after(lifetime));
+
             if let Some(shorter) = options.rebind_interval_if_used.filter(|it| *it < interval) {
                 let share = shorter.div_duration_f64(interval);
                 limit.until_if_used = Some(now.after(lifetime.mul_f64(share)));

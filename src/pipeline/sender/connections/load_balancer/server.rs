@@ -50,6 +50,11 @@ pub(super) enum Blame {
     UnlessWorkingSince(Moment),
 }
 
+impl Blame {
+    /// The server, unless another of its lanes is usable and has had any batch acknowledged.
+    pub(super) const UNLESS_WORKING: Self = Self::UnlessWorkingSince(Moment(0));
+}
+
 #[derive(Clone, Debug)]
 pub(super) struct Server {
     backoff: Backoff,
@@ -136,6 +141,7 @@ impl Server {
     ) {
         self.is_healthy = false;
         self.window = Window::AFTER_FAILURE;
+
         // A lane that connected before the last ejection is part of the same failure.
         if self.ejected_at.is_none_or(|ejected_at| connect_started_at >= ejected_at) {
             self.ejected_at = Some(now);
@@ -175,6 +181,7 @@ impl Server {
         self.is_healthy = true;
         self.available_at = now;
         self.ejected_at = None;
+
         self.window.acknowledge(bytes.into(), now.since(since), deadline);
         self.latency.sample(now, now.since(since));
         self.totals.add(records, bytes);

@@ -26,7 +26,7 @@ impl Window {
 
     /// Whether another batch fits, given the batches and bytes in flight.
     pub(super) fn has_room(&self, batches: usize, bytes: u64) -> bool {
-        batches == 0 || !self.is_probing && bytes < self.bytes
+        batches == 0 || (!self.is_probing && bytes < self.bytes)
     }
 
     pub(super) fn record_in_flight(&mut self, bytes: u64) {
@@ -35,9 +35,12 @@ impl Window {
 
     pub(super) fn acknowledge(&mut self, bytes: u64, latency: Duration, deadline: Duration) {
         self.is_probing = false;
-        if latency > deadline * 2 / 3 {
+
+        let is_near_deadline = latency > deadline * 2 / 3;
+        let is_prompt = latency < deadline / 4;
+        if is_near_deadline {
             self.bytes = self.bytes.saturating_sub(bytes / 2).max(BYTES_MIN);
-        } else if latency < deadline / 4 && self.bytes < 2 * self.peak_bytes {
+        } else if is_prompt && self.bytes < 2 * self.peak_bytes {
             self.bytes += bytes;
         }
     }

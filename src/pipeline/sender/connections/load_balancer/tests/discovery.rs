@@ -125,7 +125,7 @@ fn a_lookup_result_for_an_endpoints_previous_host_is_ignored() {
         assert_eq!(balancer.endpoint(EndpointId(0)), Some(&present));
         balancer.handle_resolved(now, &former, &[address(1)]);
         balancer.handle_resolve_failed(now, &former);
-        assert_eq!(balancer.addresses(), 0, "{was_known}");
+        assert_eq!(balancer.servers.addresses(), 0, "{was_known}");
         balancer.handle_resolved(now, &present, &[address(2)]);
         let servers = balancer.servers.iter();
         let known: Vec<_> = servers.filter(|(_, known)| known.removed_at.is_none()).collect();

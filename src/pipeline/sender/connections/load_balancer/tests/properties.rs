@@ -6,8 +6,9 @@ use std::time::Duration;
 use proptest::prelude::*;
 
 use super::simulation::address;
+use crate::pipeline::sender::connections::load_balancer::scaling::SPARE_LANES_MAX;
 use crate::pipeline::sender::connections::load_balancer::{
-    Action, BatchReservation, Endpoint, HELD_LANES_FACTOR, LoadBalancer, Options, SPARE_LANES_MAX,
+    Action, BatchReservation, Endpoint, HELD_LANES_FACTOR, LoadBalancer, Options,
 };
 use crate::primitives::ids::{EndpointId, LaneId, Moment};
 
