@@ -17,7 +17,7 @@ use crate::pipeline::sender::dead_letters::REJECTED_HEADER;
 use crate::pipeline::sender::payload::{Payload, PayloadBuilder};
 use crate::pipeline::sender::reporting::events::ServerError;
 use crate::pipeline::sender::reporting::watermark_topic::WatermarkTopic;
-use crate::pipeline::sender::routers::batch::{PendingBatch, Sent};
+use crate::pipeline::sender::routers::batch::{PendingBatch, SendAttempt, Sent};
 use crate::pipeline::sender::routers::producer::Sequence;
 use crate::pipeline::sender::routers::retry;
 use crate::pipeline::sender::routers::retry::breakers::Observations;
@@ -179,19 +179,21 @@ impl SenderContext {
     }
 
     fn push(&mut self, settlement: Settlement) {
-        self.settlements.extend(Some(settlement).filter(|it| !it.selection.ranges.is_empty()));
+        if !settlement.selection.ranges.is_empty() {
+            self.settlements.push(settlement);
+        }
     }
 
-    /// Sends a batch on `lane`, where the load balancer has reserved room for it under the attempt
-    /// ID `token`.
+    /// Sends a batch on the lane where the load balancer has reserved room for `attempt`.
     pub(super) fn transmit(
         &mut self,
-        (lane, token): (LaneId, u64),
+        attempt: SendAttempt,
         batch: &mut PendingBatch,
         payload: Payload,
         sequence: Option<Sequence>,
         info: BatchInfo<'_>,
     ) {
+        let SendAttempt { lane, token } = attempt;
         let mut header = payload.header();
         let body_bytes = payload.body().len() as u32;
         let records = batch.selection.record_count();
@@ -202,31 +204,28 @@ impl SenderContext {
             all if all > records => info.bytes,
             _ => payload.bytes(),
         };
+
         let Sequence { producer_id, epoch, next } = sequence.unwrap_or(Sequence::NONE);
         batch::bind(&mut header, payload.body_crc(), body_bytes, producer_id, epoch, next);
-        batch.sent = Header::decode(&header).map_or(Sent { bytes, ..Sent::default() }, |it| Sent {
-            bytes,
-            raw_bytes: payload.raw_bytes(),
-            codec: Some(it.codec),
-            first_ms: it.base_timestamp,
-            max_ms: it.max_timestamp,
-        });
+        batch.sent = match Header::decode(&header) {
+            Ok(decoded) => Sent {
+                bytes,
+                raw_bytes: payload.raw_bytes(),
+                codec: Some(decoded.codec),
+                first_ms: decoded.base_timestamp,
+                max_ms: decoded.max_timestamp,
+            },
+            Err(_) => Sent { bytes, ..Sent::default() },
+        };
         batch.attempts += 1;
         self.retries += u64::from(batch.attempts > 1);
-        self.pool
-            .balancer
-            .resize(lane, load_balancer::BatchReservation { token, bytes: bytes as u32, records });
+
+        let reservation = load_balancer::BatchReservation { token, bytes: bytes as u32, records };
+        self.pool.balancer.resize(lane, reservation);
         if self.settings.target.scheme.is_numbered {
-            // A batch that the server may already have cannot be split. In case the link has become
-            // too slow for it, its deadline doubles with each lost attempt after the first.
-            let factor = 2u32.saturating_pow(batch.losses.saturating_sub(1)) - 1;
-            let extra = self.settings.acknowledgement_deadline().saturating_mul(factor);
-            let extra = extra.min(Duration::from_secs((bytes / BYTES_PER_SECOND_MIN) as u64));
-            let extra = self.pool.balancer.extend_deadline(lane, extra);
-            if let Some(session) = self.pool.session(lane) {
-                session.extend_timeout(extra);
-            }
+            self.extend_deadline(lane, batch.losses, bytes);
         }
+
         let BatchInfo { topic, partition, batches_max, .. } = info;
         let flattens = batch.encoding.flattens;
         let style = self.document_style(&batch.selection);
@@ -247,6 +246,21 @@ impl SenderContext {
         self.pool.send(self.now, lane, batch, payload);
     }
 
+    /// Extends the deadline of a batch of `bytes` that has had `losses` unanswered attempts.
+    ///
+    /// A batch that the server may already have cannot be split. In case the link has become too
+    /// slow for it, its deadline doubles with each lost attempt after the first.
+    fn extend_deadline(&mut self, lane: LaneId, losses: u32, bytes: usize) {
+        let factor = 2u32.saturating_pow(losses.saturating_sub(1)) - 1;
+        let wanted = self.settings.acknowledgement_deadline().saturating_mul(factor);
+        let longest = Duration::from_secs((bytes / BYTES_PER_SECOND_MIN) as u64);
+
+        let extra = self.pool.balancer.extend_deadline(lane, wanted.min(longest));
+        if let Some(session) = self.pool.session(lane) {
+            session.extend_timeout(extra);
+        }
+    }
+
     /// Builds the dead letter of records that the server has rejected for `reason`. Returns `None`
     /// if they cannot be read.
     pub(super) fn dead_letter(&mut self, selection: &Selection, reason: &str) -> Option<Payload> {
@@ -255,6 +269,7 @@ impl SenderContext {
         if !self.settings.target.scheme.makes_documents {
             return Some(letter);
         }
+
         let style = self.document_style(selection).to_header();
         Some(letter.with_new_header(STYLE_HEADER, style.as_bytes()).unwrap_or(letter))
     }
@@ -322,12 +337,14 @@ impl SenderContext {
             let records = batch.selection.record_count();
             self.payloads.ratio.observe(records, raw_bytes, batch.sent.bytes);
         }
+
         let verdict = retry::decide(batch, answer, inputs);
         let topic = &batch.selection.queue.topic;
         match verdict.retried_error() {
             Some(error) => self.retried.insert(topic.clone(), error.to_owned()),
             None => self.retried.remove(topic),
         };
+
         match &verdict {
             Verdict::Rewrite(encoding) if encoding.codec != batch.encoding.codec => {
                 let refused = &mut self.payloads.refused_codecs;
@@ -354,6 +371,7 @@ impl SenderContext {
                     ..
                 })
             );
+
         let mut reason = reason.to_owned();
         if let Answer::Rejected(Rejected { fault: Fault::Size, .. }) = answer
             && batch.selection.record_count() == 1

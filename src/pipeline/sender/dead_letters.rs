@@ -116,11 +116,13 @@ impl DeadLetters {
         mut parts: &[Payload],
     ) -> Result<(), KeepError> {
         self.reserve(now, parts.iter().map(|part| part.bytes() as u64).sum())?;
+
         // Only a corrupt spool can hold an invalid topic name.
         let topic = if names::is_topic(topic) { topic } else { "unnamed" };
         let partition = partition.max(0).cast_unsigned();
         let partition = TopicPartition { topic: topic.to_owned(), partition };
         let dir = self.dir.join(instance.to_string()).join(partition.directory_name());
+
         let mut attempt = 1;
         while let Err(source) = self.append(&dir, &mut parts) {
             // Reopening cuts off a partly written batch.
@@ -138,6 +140,7 @@ impl DeadLetters {
     fn reserve(&mut self, now: Moment, bytes: u64) -> Result<(), KeepError> {
         let fits = |used: u64| used + bytes <= self.bytes_max;
         let is_known_full = || self.full_scan.as_ref().is_some_and(|scan| scan.is_valid(now));
+
         // A replay may have freed space.
         self.used.take_if(|used| !fits(*used) && !is_known_full());
         let used = self.used.get_or_insert_with(|| {
@@ -145,6 +148,7 @@ impl DeadLetters {
             self.full_scan = (!fits(used)).then_some(FullScan { at: now, largest_file });
             used
         });
+
         if !fits(*used) {
             return Err(KeepError::Full { used: *used, bytes_max: self.bytes_max });
         }
@@ -160,9 +164,18 @@ impl DeadLetters {
             }
             self.open.insert(dir.to_owned(), DeadLetterFile::open(dir)?);
         }
+
         let Some(letters) = self.open.get_mut(dir) else { return Ok(()) };
         let mut written = 0;
-        let result = parts.iter().try_for_each(|part| letters.append(part).map(|()| written += 1));
+        let mut result = Ok(());
+        for part in parts.iter() {
+            result = letters.append(part);
+            if result.is_err() {
+                break;
+            }
+            written += 1;
+        }
+
         letters.segment.sync_bytes()?;
         letters.segment.mark_synced();
         *parts = &parts[written..];
@@ -176,6 +189,7 @@ impl DeadLetterFile {
         for dir in dirs.iter().rev() {
             file::create_private_directory(dir)?;
         }
+
         let path = partition_dir.join(layout::segment_name(ACTIVE_SEGMENT));
         let letters = if path.try_exists()? {
             Self::reopen(path)?
@@ -185,6 +199,7 @@ impl DeadLetterFile {
                 next_offset: ACTIVE_SEGMENT,
             }
         };
+
         for dir in dirs.iter().chain(&partition_dir.ancestors().nth(3)) {
             file::sync_directory(dir)?;
         }
@@ -215,12 +230,16 @@ impl DeadLetterFile {
 fn scan(dir: &Path) -> (u64, Option<PathBuf>) {
     let list = |dir: &Path| fs::read_dir(dir).into_iter().flatten().flatten();
     let mut total = 0;
-    let largest = list(dir)
-        .flat_map(|instance| list(&instance.path()).collect::<Vec<_>>())
-        .flat_map(|partition| list(&partition.path()).collect::<Vec<_>>())
-        .filter_map(|file| Some((file.metadata().ok()?.len(), file.path())))
-        .inspect(|(bytes, _)| total += bytes)
-        .max();
+    let mut largest = None;
+    for instance in list(dir) {
+        for partition in Vec::from_iter(list(&instance.path())) {
+            for file in Vec::from_iter(list(&partition.path())) {
+                let Ok(metadata) = file.metadata() else { continue };
+                total += metadata.len();
+                largest = largest.max(Some((metadata.len(), file.path())));
+            }
+        }
+    }
     (total, largest.map(|(_, path)| path))
 }
 

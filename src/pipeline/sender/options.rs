@@ -36,6 +36,7 @@ pub(super) fn balancer_options(
         && configured < PARTITION_BATCHES_MAX;
     // Failback needs a lane to retry the primary while another serves the standby.
     let lanes_min = 1 + u32::from(settings.transport.standby.is_some());
+
     load_balancer::Options {
         lanes: fleet.lanes.map_or(0, |lanes| lanes.max(lanes_min) as usize),
         lanes_max: fleet.lanes_max.max(lanes_min) as usize,
@@ -64,6 +65,7 @@ pub(super) fn balancer_options(
 /// the destination refuses records that are far behind its newest one.
 pub(super) fn keeps_order(settings: &Settings) -> bool {
     let scheme = settings.target.scheme;
+    let has_time_window = scheme.is_serial && scheme.dated.is_none();
     settings.spool.order == SpoolOrder::Strict
-        && (scheme.routing == Routing::Partitions || scheme.is_serial && scheme.dated.is_none())
+        && (scheme.routing == Routing::Partitions || has_time_window)
 }

@@ -36,6 +36,7 @@ impl Arrivals {
         if records <= self.records {
             return;
         }
+
         self.records = records;
         self.push(Sample { end: records, at: now });
         while self.samples.len() >= SAMPLES_MAX {

@@ -8,22 +8,12 @@
 //! acquisition of a batch that waits for a retry, so that it keeps neither a spool open nor its
 //! space in use.
 //!
-//! Only `adoption.slots_max` adopted spools are open at a time. The others are *parked* (closed),
-//! and are *recalled* (reopened) when their records are needed.
+//! Only `adoption.slots_max` adopted spools are open at a time. Beyond that, a spool without
+//! acquired records is *parked*: it is closed, but its queues keep their place in the order. It is
+//! *recalled* (reopened), oldest first, when a router reaches it or there is room.
 //!
-//! Adopted spools are ordered by creation time. With `spool.order=strict`, nothing is sent to
-//! Kafka, HTTP or OTLP until the orphans found at startup are known. HTTP and OTLP also wait while
-//! a later scan opens several orphans. Beyond `adoption.slots_max`, a spool without acquired
-//! records is *parked*: it is closed, but its queues keep their place in the order. It is recalled,
-//! oldest first, when a router reaches it or there is room.
-//!
-//! If every open spool has a batch in flight before all orphans are known, those batches and the
-//! records without keys are sent. Keyed records wait, unless a reachable destination takes nothing
-//! for 3 s.
-//!
-//! The processes of a name have worker numbers, which select their streams. A number stays with its
-//! slots, and only one process at a time holds slots of a number. Other processes leave an orphan
-//! to its successor for two seconds, unless they are exiting or need its space.
+//! Adopted spools are ordered by creation time. [`order_hold`] keeps queues from sending while
+//! orphans with older records may still be found.
 
 pub(super) mod arrivals;
 mod order_hold;
@@ -162,12 +152,16 @@ impl Spool {
     /// Returns the spool if it is open, has no pending records, and its losses are known.
     fn drained(&self) -> Option<&SpoolHandle> {
         let State::Open(source) = &self.state else { return None };
-        (self.acquired.is_empty() && self.is_journaled && source.reader.is_drained())
-            .then_some(source)
+        let is_drained =
+            self.acquired.is_empty() && self.is_journaled && source.reader.is_drained();
+        is_drained.then_some(source)
     }
 
     fn is_indexed(&self) -> bool {
-        !matches!(&self.state, State::Open(source) if !source.reader.is_indexed())
+        match &self.state {
+            State::Open(source) => source.reader.is_indexed(),
+            State::Parked { .. } => true,
+        }
     }
 
     fn into_source(self) -> Option<SpoolHandle> {
@@ -266,10 +260,12 @@ impl Backlog {
             _ => Queueing::ByTopic,
         };
         own.reader.configure(queueing, tracks_batches);
+
         let share = i64::from(settings.spool.backlog_share);
         let now = Moment(0);
         let fresh_first =
             FreshFirst { share, old_credit: 0, record_counts: [0; 2], interval_started_at: now };
+
         let mut spools = BTreeMap::new();
         spools.insert(OWN, Spool { is_restored: true, is_journaled: true, ..Spool::new(own, now) });
         Self {
@@ -298,29 +294,46 @@ impl Backlog {
     pub(super) fn refresh(&mut self, now: Moment) -> bool {
         self.now = now;
         self.is_unavailable = false;
+
         self.order_hold.on_phase(self.mailbox.adoption.phase());
         for source in self.mailbox.adoption.take() {
             self.adopt(source);
         }
         let gone = std::mem::take(&mut self.mailbox.adoption.parking().gone);
         self.spools.retain(|_, it| it.source().is_some() || !gone.contains(&it.instance));
+
+        let has_more = self.index_open_spools();
+        self.observe_arrivals();
+        has_more
+    }
+
+    /// Scans the open spools for new batches, and restores the saved batches of those whose send
+    /// log has been read. Returns true if the scan is unfinished.
+    fn index_open_spools(&mut self) -> bool {
         let mut has_more = false;
         for id in self.open_spools() {
             let Some(spool) = self.spools.get_mut(&id) else { continue };
             let State::Open(source) = &mut spool.state else { continue };
+
             // Index one recovered segment per call, so that responses are read in between.
-            if id == OWN || !has_more && !source.reader.is_indexed() {
+            if id == OWN || (!has_more && !source.reader.is_indexed()) {
                 has_more |= source.reader.index();
             }
+
             source.reader.release();
             // Nothing is written to an adopted spool, so its released files are of no use.
-            let discarded = source.writer.as_mut().map(|writer| writer.discard_free());
-            self.counters.batch.spool_errors.add(discarded.is_some_and(|it| it.is_err()).into());
+            if let Some(writer) = &mut source.writer
+                && writer.discard_free().is_err()
+            {
+                self.counters.batch.spool_errors.add(1);
+            }
+
             if has_more || source.reader.is_indexed() {
-                spool.indexed_at = now;
+                spool.indexed_at = self.now;
             } else {
                 self.is_unavailable = true;
             }
+
             if !spool.is_restored
                 && let Some(saved) = source.reader.take_saved_batches()
             {
@@ -330,18 +343,25 @@ impl Backlog {
                 }
             }
         }
+        has_more
+    }
+
+    /// Notes which records have entered this process's spool, for the lag and for
+    /// `spool.order=fresh_first`.
+    fn observe_arrivals(&mut self) {
+        let now = self.now;
         let reader = &self.own().reader;
         let records = reader.totals().records;
         let oldest = reader.queues().map(|(_, queue)| queue.oldest.first_record).min();
         self.arrivals.observe(records, now);
         self.arrivals.forget_before(oldest);
+
         if let Some(order) = &mut self.fresh_first
             && now.since(order.interval_started_at) >= FRESH_INTERVAL
         {
             order.record_counts = [order.record_counts[1], records];
             order.interval_started_at = now;
         }
-        has_more
     }
 
     fn adopt(&mut self, mut source: SpoolHandle) {
@@ -351,6 +371,7 @@ impl Backlog {
             && source.slot.destination().is_some_and(|it| !it.partitions_by_key());
         let queueing = if has_unsorted_keys { Queueing::AllKeyed } else { self.queueing };
         source.reader.configure(queueing, false);
+
         let instance = source.slot.instance();
         if let Some(parked) = self.spools.values_mut().find(|it| it.instance == instance) {
             let spool = Spool::new(source, self.now);
@@ -364,6 +385,7 @@ impl Backlog {
             *parked = Spool { cursors, suspended, used_at: Some(self.now), opened_at, ..spool };
             return;
         }
+
         let created_ms = source.reader.created_ms().unwrap_or_else(|| {
             source.reader.index();
             source.reader.queues().map(|(_, queue)| queue.oldest.max_ms).min().unwrap_or(0)
@@ -380,6 +402,7 @@ impl Backlog {
             self.acquire(&selection);
             return self.restored.push((selection, id, saved));
         }
+
         if let Some(reader) = self.reader(spool) {
             reader.remove_batch(id, false);
         }
@@ -409,8 +432,12 @@ impl Backlog {
         if self.mailbox.adoption.adopted_slots() < self.slots_max {
             return;
         }
+
         let now = self.now;
-        let mut unused: Vec<&mut Spool> = (self.spools.range_mut(..OWN).rev())
+        let mut unused: Vec<&mut Spool> = self
+            .spools
+            .range_mut(..OWN)
+            .rev()
             .map(|(_, spool)| spool)
             .filter(|it| it.acquired.is_empty() && matches!(it.state, State::Open(_)))
             .collect();
@@ -419,6 +446,7 @@ impl Backlog {
             it.used_at.is_none_or(|at| now.since(at) >= PARK_AFTER) || it.queues().is_empty()
         };
         unused.retain(|it| it.is_restored && !it.is_loading(now) && is_idle(it));
+
         self.is_unavailable = true;
         let Some(spool) = unused.into_iter().min_by_key(|it| it.used_at) else {
             self.needs_slot = true;
@@ -427,6 +455,7 @@ impl Backlog {
             }
             return;
         };
+
         if let State::Open(source) = &mut spool.state {
             compact(&mut source.reader);
             let queues = source.reader.queues().map(|(key, it)| (key.clone(), it)).collect();
@@ -472,6 +501,7 @@ impl Backlog {
             State::Parked { queues, .. } => queues.iter().any(|(key, it)| wanted(key, it)),
             State::Open(_) => false,
         };
+
         let busy = self.spools.range(..OWN).filter(|(_, spool)| !spool.acquired.is_empty());
         let is_coming = busy.count() < self.slots_max && self.spools.values().any(is_wanted);
         if is_coming {
@@ -487,8 +517,9 @@ impl Backlog {
         let parked = self.spools.iter_mut().filter(|(id, it)| is_parked(it) && wanted(**id, it));
         for (_, spool) in parked.take(count) {
             if let State::Parked { is_recalled, .. } = &mut spool.state
-                && !std::mem::replace(is_recalled, true)
+                && !*is_recalled
             {
+                *is_recalled = true;
                 self.mailbox.adoption.parking().recalled.push(spool.instance);
                 self.mailbox.adoption.wake_adopter();
             }
@@ -531,6 +562,7 @@ impl Backlog {
                 }
             }
         }
+
         for (key, load) in &mut loads {
             load.is_blocked = is_blocked(&key.topic);
         }
@@ -657,12 +689,14 @@ impl Backlog {
         else {
             return oldest;
         };
+
         let cursor = self.spools[&OWN].cursor(key);
         let mut fresh = self.offer(OWN, key, cursor.fresh.max(cursor.next)).ok().flatten();
         if fresh.as_ref().is_some_and(|it| it.entry.first_record < stale) {
             self.cursor_mut(OWN, key)?.fresh = recent;
             fresh = self.offer(OWN, key, recent).ok().flatten();
         }
+
         let position = |offer: &Offer| offer.selection.position();
         match oldest.filter(|it| Some(position(it)) != fresh.as_ref().map(position)) {
             Some(old) if old_credit > 0 || fresh.is_none() => {
@@ -680,11 +714,15 @@ impl Backlog {
                 self.cursor_mut(id, key)?.next = offer.entry.first_record;
                 return Some(offer);
             }
+
             let spool = self.spools.get_mut(&id)?;
             match spool.queue(key).map(|queue| queue.newest.records().end) {
                 Some(end) => spool.cursors.entry(key.clone()).or_default().next = end,
-                None => drop(spool.cursors.remove(key)),
+                None => {
+                    spool.cursors.remove(key);
+                }
             }
+
             if spool.is_loading(self.now) {
                 return None;
             }
@@ -698,6 +736,7 @@ impl Backlog {
         if let Some(offer) = self.peek_oldest(key) {
             return offer.selection.position() < position;
         }
+
         self.spools.range(..=position.0).any(|(id, spool)| {
             let next = spool.cursor(key).next;
             let has_more = spool.queue(key).is_some_and(|it| next < it.newest.records().end);
@@ -748,8 +787,9 @@ impl Backlog {
         start: Position,
         is_wanted: impl Fn(&Offer) -> bool,
     ) -> Option<Offer> {
-        for id in Vec::from_iter(self.spools.range(start.0..).map(|(id, _)| *id)) {
-            let mut record = if id == start.0 { start.1 } else { 0 };
+        let (first, first_record) = start;
+        for id in Vec::from_iter(self.spools.range(first..).map(|(id, _)| *id)) {
+            let mut record = if id == first { first_record } else { 0 };
             while let Some(offer) = self.offer(id, key, record).ok()? {
                 if is_wanted(&offer) {
                     return Some(offer);
@@ -795,6 +835,7 @@ impl Backlog {
         if spool.queue(key).is_none_or(|queue| queue.newest.records().end <= record) {
             return Ok(None);
         }
+
         spool.used_at = Some(self.now);
         let is_restored = spool.is_restored;
         while let Some(source) = spool.source().filter(|_| is_restored) {
@@ -806,6 +847,7 @@ impl Backlog {
             if !includes_suspended {
                 ranges = spool.suspended.outside(ranges);
             }
+
             if !ranges.is_empty() {
                 let selection = Selection { spool: id, queue: key.clone(), ranges };
                 return Ok(Some(Offer {
@@ -817,6 +859,7 @@ impl Backlog {
             }
             record = entry.records().end;
         }
+
         self.recall(RECALLED_MAX, |other, spool| other >= id && spool.queue(key).is_some());
         Err(Unavailable)
     }
@@ -826,9 +869,16 @@ impl Backlog {
     pub(super) fn advance(&mut self, offer: &Offer) {
         if let Some(cursor) = self.cursor_mut(offer.selection.spool, &offer.selection.queue) {
             let end = offer.entry.records().end;
-            *(if offer.is_fresh { &mut cursor.fresh } else { &mut cursor.next }) = end;
+            if offer.is_fresh {
+                cursor.fresh = end;
+            } else {
+                cursor.next = end;
+            }
         }
-        if let Some(order) = self.fresh_first.as_mut().filter(|_| !offer.is_out_of_turn) {
+
+        if let Some(order) = &mut self.fresh_first
+            && !offer.is_out_of_turn
+        {
             let change = if offer.is_fresh { order.share } else { order.share - 100 };
             order.old_credit = (order.old_credit + change).clamp(-100, 100);
         }
@@ -866,15 +916,18 @@ impl Backlog {
         if self.spools.get(&selection.spool).is_some_and(|spool| spool.is_loading(self.now)) {
             return Err(Unavailable);
         }
+
         let (id, first) = selection.position();
         let found = self.find(id, &selection.queue, first, true)?;
         let mut pending = RangeSet::default();
         if let Some(offer) = found {
             pending.insert_all(&offer.selection.ranges);
         }
+
         let mut resolved = RangeSet::default();
         resolved.insert_all(&pending.outside(selection.ranges.clone()));
         let resumed = selection.with(resolved.outside(selection.ranges.clone()));
+
         self.give_back(selection);
         self.acquire(&resumed);
         Ok(resumed)
@@ -942,6 +995,7 @@ impl Backlog {
         else {
             return;
         };
+
         let mut resolved: Vec<Range<u64>> = Vec::new();
         for records in selection.ranges.iter().cloned() {
             let found = source.reader.resolve_records(&selection.queue, records, outcome);
@@ -951,25 +1005,31 @@ impl Backlog {
                 resolved.extend(found);
             }
         }
+
         let count: u64 = resolved.iter().map(|records| records.end - records.start).sum();
         let adopted = if selection.spool == OWN { 0 } else { count };
         if let Resolution::Dropped(reason) = outcome {
             self.earlier_losses.add(Scope::EarlierRun, LossReason::Dropped(reason), adopted);
             *has_new_losses |= is_reported;
             let instance = source.slot.instance();
-            for records in resolved.iter().filter(|_| is_reported).cloned() {
-                self.losses.push(Loss { instance, records, cause: Cause::Dropped(reason) });
-                self.affected.insert((instance, reason, selection.queue.topic.clone()));
+            if is_reported {
+                for records in resolved.iter().cloned() {
+                    self.losses.push(Loss { instance, records, cause: Cause::Dropped(reason) });
+                    self.affected.insert((instance, reason, selection.queue.topic.clone()));
+                }
             }
         } else {
             self.adopted_delivered += adopted;
         }
+
         let mut losses = self.mailbox.losses();
         if !matches!(outcome, Resolution::Dropped(_)) {
             losses.on_delivered(&selection.queue.topic);
         }
-        for records in resolved.into_iter().filter(|_| selection.spool == OWN) {
-            losses.resolve(records, Some(outcome));
+        if selection.spool == OWN {
+            for records in resolved {
+                losses.resolve(records, Some(outcome));
+            }
         }
     }
 
@@ -986,6 +1046,7 @@ impl Backlog {
             if victim.spares_errors && entry.has_errors {
                 continue;
             }
+
             let is_bound = |frame: Frame| frame.send_state().is_some();
             let may_be_sent = id != OWN
                 && self
@@ -1005,11 +1066,14 @@ impl Backlog {
         let mut recovered = Vec::new();
         for (id, spool) in &mut self.spools {
             let State::Open(source) = &mut spool.state else { continue };
-            self.counters.batch.spool_errors.add(source.reader.take_error().is_some().into());
+            if source.reader.take_error().is_some() {
+                self.counters.batch.spool_errors.add(1);
+            }
             // The totals of an adopted spool are incomplete until it is indexed.
             if *id != OWN && !source.reader.is_indexed() {
                 continue;
             }
+
             let (found, damages) = source.take_losses();
             self.counters.batch.spool_damages.add(damages);
             if !spool.is_journaled {
@@ -1025,6 +1089,7 @@ impl Backlog {
                 recovered.extend(new);
                 continue;
             }
+
             if *id != OWN {
                 let damaged = report_damage(&self.mailbox, source, &found);
                 self.earlier_losses.add(Scope::EarlierRun, LossReason::Damaged, damaged);
@@ -1035,11 +1100,14 @@ impl Backlog {
                     losses.journal.set_total(&LostTotal { end: 0, ..lost });
                 }
             }
-            for loss in found.iter().filter(|_| *id == OWN) {
-                losses.resolve(loss.records.clone(), None);
+            if *id == OWN {
+                for loss in &found {
+                    losses.resolve(loss.records.clone(), None);
+                }
             }
             self.losses.extend(found);
         }
+
         sort::by_key(&mut self.losses, |loss| (loss.instance, loss.records.start));
         self.losses.dedup_by(|next, previous| previous.merge(next));
         for loss in &self.losses {
@@ -1048,6 +1116,7 @@ impl Backlog {
         for (instance, reason, topic) in std::mem::take(&mut self.affected) {
             losses.add_affected(instance, reason, topic);
         }
+
         recovered.append(&mut self.losses);
         recovered
     }

@@ -1,4 +1,7 @@
 //! Decides whether a queue may send while orphans that may have older records are being adopted.
+//!
+//! With `spool.order=strict`, nothing is sent to Kafka, HTTP or OTLP until the orphans found at
+//! startup are known. HTTP and OTLP also wait while a later scan opens several orphans.
 
 use std::time::Duration;
 
@@ -55,7 +58,7 @@ impl OrderHold {
             Held::Keyed(_) => class == QueueClass::Keyed,
             Held::None => false,
         };
-        !(is_held || self.awaits_whole_scans && adoption.expects_orphans())
+        !is_held && !(self.awaits_whole_scans && adoption.expects_orphans())
     }
 
     /// Returns whether the backlog has taken all orphans that existed at startup.
@@ -88,6 +91,7 @@ impl OrderHold {
         if !is_online || latest.delivered != progress.delivered {
             *progress = latest;
         }
+
         let end = progress.at.after(STALLED_AFTER);
         if latest.at >= end {
             self.held = Held::None;

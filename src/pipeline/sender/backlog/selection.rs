@@ -80,18 +80,20 @@ impl Selection {
 
     /// Removes and returns the records whose record numbers satisfy `matches`.
     pub(crate) fn extract(&mut self, matches: impl Fn(u64) -> bool) -> Self {
-        let mut parts = [Vec::new(), Vec::new()];
+        let mut kept = Vec::new();
+        let mut taken = Vec::new();
         for range in &self.ranges {
             let mut start = range.start;
             while start < range.end {
                 let is_match = matches(start);
                 let end =
                     (start..range.end).find(|it| matches(*it) != is_match).unwrap_or(range.end);
-                parts[usize::from(is_match)].push(start..end);
+                let part = if is_match { &mut taken } else { &mut kept };
+                part.push(start..end);
                 start = end;
             }
         }
-        let [kept, taken] = parts;
+
         self.ranges = kept;
         self.with(taken)
     }

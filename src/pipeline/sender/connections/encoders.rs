@@ -59,6 +59,7 @@ impl Encoders {
             task.run();
             return JobHandle(task);
         }
+
         let queued = Arc::downgrade(&task);
         let sender = self.sender.clone();
         self.threads.submit(Box::new(move || {

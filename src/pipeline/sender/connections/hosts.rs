@@ -40,12 +40,14 @@ impl Hosts {
             matches!(settings.transport.discovery, Discovery::Hosts | Discovery::File);
         let known = settings.target.hosts.iter().filter(|_| are_receivers);
         let known = known.cloned().map(Some).collect();
+
         let standby = (FIRST_STANDBY..).zip(settings.standby());
         let standby = standby.map(|(index, (host, port))| load_balancer::Endpoint {
             id: host_endpoint(index),
             host,
             port,
         });
+
         Self { known, standby: standby.collect(), ..Self::default() }
     }
 
@@ -60,13 +62,17 @@ impl Hosts {
         if self.standby.is_empty() {
             return false;
         }
+
         let mut primaries = (0..self.known.len()).filter(|index| self.known[*index].is_some());
         let is_discovering = self.known.is_empty() && self.failures() == 0;
         let is_needed =
             !is_discovering && primaries.all(|it| balancer.is_failing(host_endpoint(it)));
         let failing = self.standby.iter().take_while(|host| balancer.is_failing(host.id)).count();
         let promoted = if is_needed { self.standby.len().min(failing + 1) } else { 0 };
-        std::mem::replace(&mut self.promoted, promoted) != promoted
+
+        let has_changed = promoted != self.promoted;
+        self.promoted = promoted;
+        has_changed
     }
 
     /// Whether a standby host is in use.
@@ -84,6 +90,7 @@ impl Hosts {
         if self.discovery.is_some() {
             return;
         }
+
         let interval = settings.transport.discovery_interval;
         let started = source(settings).and_then(|source| {
             source.map(|source| discovery::Discovery::start(source, interval, waker)).transpose()
@@ -98,6 +105,7 @@ impl Hosts {
     pub(crate) fn update(&mut self) -> bool {
         let found = self.discovery.as_ref().and_then(discovery::Discovery::take);
         let Some(found) = found else { return false };
+
         for known in &mut self.known {
             known.take_if(|host| !found.contains(host));
         }

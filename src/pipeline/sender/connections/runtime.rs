@@ -107,6 +107,7 @@ impl Runtime for SystemRuntime {
         let note = |index: usize, readable| (LaneId(index as u32), readable);
         let timeout = timeout.map_or(CHECK_INTERVAL, |timeout| timeout.min(CHECK_INTERVAL));
         self.poller.wait(Some(timeout), |event| ready.push(note(event.index, event.readable)))?;
+
         let now = self.now();
         if self.poller.take_reopened() || now >= self.check_at {
             self.check_at = now.after(CHECK_INTERVAL);

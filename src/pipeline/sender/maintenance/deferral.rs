@@ -5,19 +5,13 @@
 //! are stored uncompressed while the sender keeps up. If it falls behind and the spool fills up,
 //! it compresses those frames after all, before any record is evicted.
 //!
-//! Keyed records are compressed only once, for their partition, while the sender keeps up. They are
-//! compressed for the spool too in these cases:
+//! Keyed records are compressed for the spool too in these cases:
 //!
-//! * No broker is connected, or a record has waited for a second. If log calls wait for room, that
-//!   time is at most 3/4 of `ring.full_deadline`, and the spool must also have released no segment
-//!   for as long.
-//! * The backlog exceeds a quarter of the quota. With both `ring.full=block` and
-//!   `spool.full=block`, and a deadline of at least 200 ms, a backlog loses nothing, so this does
-//!   not apply.
+//! * No broker is connected, or a record has waited for [`LAG_MAX`]. If log calls wait for room,
+//!   that time is at most 3/4 of `ring.full_deadline`, and the spool must also have released no
+//!   segment for as long.
+//! * The backlog exceeds a quarter of the quota, unless log calls wait for room.
 //! * `spool.dir` is set, since a disk would have more to write, or the codec is `auto`.
-//!
-//! If an outage begins and half of the quota is used, the sender compresses the stored records
-//! after all. It also does so before it evicts any.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -49,10 +43,12 @@ impl Deferral {
         if cx.payloads.keyed_codec == Codec::None {
             return;
         }
+
         let keeps_up = self.keeps_up(cx);
         // On a disk, the additional writes would cost more than the compression.
         let defers = keeps_up && cx.settings.spool.dir.is_none() && has_room(cx);
         cx.topic_metadata.set_defers_compression(defers);
+
         if !keeps_up && cx.backlog.own().reader.is_crowded() && compress_any(cx) {
             cx.wake_by(cx.now);
         }
@@ -66,6 +62,7 @@ impl Deferral {
         if !calls_wait(&cx.settings) {
             return lag < LAG_MAX;
         }
+
         let segments = cx.backlog.own().reader.sealed_segments();
         let oldest_segment = segments.first().map_or(0, |(number, _)| *number);
         let stalls_at = self.stalls_at(&cx.settings, cx.now, lag, oldest_segment);
@@ -117,6 +114,7 @@ pub(crate) fn compress_any(cx: &mut SenderContext) -> bool {
     if codec == Codec::None {
         return false;
     }
+
     let compress = |frame: &Frame, unresolved: &[Range<u64>]| {
         let codec = frame.has_uncompressed_keys().then_some(codec);
         quota::thin_with(codec, frame, unresolved)

@@ -26,6 +26,7 @@ impl JournalWriter {
         if mailbox.losses().unsaved_version().is_none() {
             return;
         }
+
         let is_awaited = !self.has_failed && cx.backlog.has_drained();
         // A crash after the last acknowledgement should not repeat its report.
         let is_obsolete = !mailbox.losses().journal.has_unreported();
@@ -33,6 +34,7 @@ impl JournalWriter {
             self.next_at = cx.now.after(INTERVAL);
             self.save(cx, mailbox);
         }
+
         if mailbox.losses().unsaved_version().is_some() {
             cx.wake_by(self.next_at);
         }
@@ -45,6 +47,7 @@ impl JournalWriter {
         let Some(version) = losses.unsaved_version() else { return };
         let has_unreported = losses.journal.has_unreported();
         let is_durable = has_unreported && cx.settings.spool.sync != Sync::None;
+
         let slot = &cx.backlog.own().slot;
         let bytes = if has_unreported {
             Some(file::encode(&losses.journal, slot.instance()))
@@ -52,6 +55,7 @@ impl JournalWriter {
             file::encode_reported(&losses.journal, slot.instance())
         };
         drop(losses);
+
         let saved = match &bytes {
             Some(bytes) => slot.save_loss_journal(bytes, is_durable),
             None => slot.remove_loss_files(),
@@ -62,6 +66,7 @@ impl JournalWriter {
             return;
         }
         mailbox.losses().on_saved(version);
+
         for id in cx.backlog.open_spools().into_iter().filter(|id| *id != OWN) {
             let Some(SpoolHandle { slot, .. }) = cx.backlog.source(id) else { continue };
             let reported = file::encode_reported(&mailbox.losses().journal, slot.instance());
@@ -78,6 +83,6 @@ pub(crate) fn is_needed(orphan: &SpoolHandle, mailbox: &Mailbox) -> bool {
     let losses = mailbox.losses();
     let has_unreported = losses.journal.has_unreported_of(orphan.slot.instance());
     // Another reboot would erase this process's journal, but not the orphan's backlog marker.
-    has_unreported && orphan.slot.is_erased()
-        || !losses.is_safe() && (has_unreported || orphan.slot.has_unreported_losses())
+    let is_only_trace = has_unreported && orphan.slot.is_erased();
+    is_only_trace || (!losses.is_safe() && (has_unreported || orphan.slot.has_unreported_losses()))
 }

@@ -53,15 +53,17 @@ impl MarkerWriter {
         let has_unreported = mailbox.losses().journal.has_unreported();
         // A close writes the backlog marker too, after the sender has stopped.
         note_pending(cx.backlog.own(), has_unreported);
+
         let time_left = lag.map(|lag| BACKLOG_LAG.saturating_sub(lag));
         if let Some(time_left) = time_left.filter(|it| !it.is_zero()) {
             cx.wake_by(cx.now.after(time_left));
         }
+
         let has_untold = is_failing && mailbox.ends().untold().iter().any(End::must_be_told);
         let has_backlog = has_untold || time_left.is_some_and(|it| is_failing || it.is_zero());
         let end = cx.backlog.own().slot.pending().end;
         let is_outdated = self.has_failed || end != self.written_end;
-        let has_changed = has_backlog != self.had_backlog || has_backlog && is_outdated;
+        let has_changed = has_backlog != self.had_backlog || (has_backlog && is_outdated);
         // The other notes may change too, which is worth a check but no wake-up.
         let is_due = if has_changed {
             cx.is_due(self.next_at)
@@ -71,17 +73,20 @@ impl MarkerWriter {
         if !is_due {
             return;
         }
+
         self.next_at = cx.now.after(INTERVAL);
         self.had_backlog = has_backlog;
         self.written_end = end;
         self.has_failed = false;
+
         let keeps_records = has_backlog && !self.is_temporary;
         let own = cx.backlog.own();
-        if has_untold || keeps_records && !own.reader.is_drained() {
+        if has_untold || (keeps_records && !own.reader.is_drained()) {
             self.write(&mut own.slot);
         } else {
             own.slot.remove_backlog_marker();
         }
+
         // An orphan may have died before it had a backlog marker, and loses one only with its slot.
         for spool in cx.backlog.open_spools().into_iter().filter(|spool| *spool != OWN) {
             if let Some(orphan) = cx.backlog.source(spool).filter(|it| !it.reader.is_drained()) {
@@ -94,7 +99,7 @@ impl MarkerWriter {
     /// Writes the backlog marker of the client's `own` slot, if the close leaves anything in it.
     /// `must_stay` says whether it has unreported losses or untold ends.
     pub(crate) fn on_close(mut self, own: &mut Slot, must_stay: bool, has_records: bool) {
-        if must_stay || has_records && !self.is_temporary {
+        if must_stay || (has_records && !self.is_temporary) {
             self.write(own);
         }
     }

@@ -23,8 +23,8 @@ const IDLE_AFTER: Duration = Duration::from_millis(250);
 /// Normally, an attempt is due each time one segment size of data has been delivered.
 const URGENT_ATTEMPTS: u64 = 16;
 
-/// Paces compaction, which frees the space of delivered
-/// records so that it does not cause other records to be evicted or refused.
+/// Paces compaction, which frees the space of delivered records so that it does not cause other
+/// records to be evicted or refused.
 #[derive(Default)]
 pub(crate) struct Compactor {
     next_at: Moment,
@@ -48,6 +48,7 @@ impl Compactor {
             Compaction::Background => segment_bytes,
             Compaction::Urgent => segment_bytes / URGENT_ATTEMPTS,
         };
+
         if now >= self.next_at || delivered_bytes >= self.last_delivered_bytes + step_bytes {
             self.last_delivered_bytes = delivered_bytes;
             let has_compacted = compact_any(backlog, compaction == Compaction::Urgent);
@@ -63,8 +64,12 @@ pub(crate) fn compact_all(reader: &mut Reader) {
 }
 
 fn compact_any(backlog: &mut Backlog, is_urgent: bool) -> bool {
-    let mut spools = spools_in_quota(backlog).into_iter();
-    spools.any(|id| backlog.reader(id).is_some_and(|reader| reader.compact(is_urgent, None, thin)))
+    for id in spools_in_quota(backlog) {
+        if backlog.reader(id).is_some_and(|reader| reader.compact(is_urgent, None, thin)) {
+            return true;
+        }
+    }
+    false
 }
 
 /// Returns the open spools that count towards this process's spool quota, oldest first. An adopted
@@ -73,7 +78,7 @@ fn compact_any(backlog: &mut Backlog, is_urgent: bool) -> bool {
 pub(crate) fn spools_in_quota(backlog: &mut Backlog) -> Vec<SpoolId> {
     let mut spools = backlog.open_spools();
     let is_memory_mode = backlog.own().reader.is_memory_mode();
-    spools.retain(|id| *id == OWN || !is_memory_mode && backlog.is_beside_own(*id));
+    spools.retain(|id| *id == OWN || (!is_memory_mode && backlog.is_beside_own(*id)));
     spools
 }
 
@@ -82,7 +87,7 @@ pub(crate) fn apply(backlog: &mut Backlog, eviction: &Eviction) {
         Eviction::MakeRoom { victims, bytes } => make_room(backlog, victims, *bytes),
         Eviction::ShrinkAdopted { victims, bytes } => {
             let mut segments = sealed_segments(backlog).unwrap_or_default();
-            segments.retain(|it| it.0 != OWN);
+            segments.retain(|it| it.spool != OWN);
             evict(backlog, &segments, victims, *bytes);
         }
         // A client shrinks the orphans that it has not adopted before its sender exists.
@@ -99,9 +104,10 @@ fn make_room(backlog: &mut Backlog, victims: &[Victim], bytes: u64) {
     if compact_any(backlog, true) {
         return;
     }
+
     let Some(segments) = sealed_segments(backlog) else { return };
     if backlog.own().reader.is_fully_on_disk() {
-        let (adopted, own) = segments.split_at(segments.partition_point(|it| it.0 != OWN));
+        let (adopted, own) = segments.split_at(segments.partition_point(|it| it.spool != OWN));
         let mut outcome = evict(backlog, adopted, victims, bytes);
         if outcome == Outcome::Nothing {
             // Parked spools are older than ours.
@@ -118,8 +124,9 @@ fn make_room(backlog: &mut Backlog, victims: &[Victim], bytes: u64) {
             return;
         }
     }
-    if let Some((id, segment, records)) = segments.into_iter().next() {
-        drop_segment(backlog, id, segment, records);
+
+    if let Some(Segment { spool, number, records }) = segments.into_iter().next() {
+        drop_segment(backlog, spool, number, records);
     }
 }
 
@@ -134,6 +141,7 @@ pub(crate) fn evict_orphan(orphan: &mut SpoolHandle, bytes: u64) -> Vec<Loss> {
     let Some(saved) = reader.take_saved_batches() else { return Vec::new() };
     let in_flight = Vec::from_iter(saved.into_iter().flat_map(|(_, _, batch)| batch.records));
     let wanted_bytes = reader.used_bytes().saturating_sub(bytes);
+
     let mut losses = Vec::new();
     for (segment, records) in reader.sealed_segments() {
         for (records, reason) in drop_unsent(reader, records, &in_flight) {
@@ -167,6 +175,7 @@ fn drop_unsent(
             if in_flight.iter().any(|it| it.start < next && entry.first_record < it.end) {
                 continue;
             }
+
             let Ok(Some(frame)) = reader.load(&key, &entry) else { continue };
             let may_be_sent = frame.send_state().is_some();
             let reason = if may_be_sent { DropReason::InDoubt } else { DropReason::Quota };
@@ -177,8 +186,12 @@ fn drop_unsent(
     dropped
 }
 
-/// A segment that takes no more writes: its spool, its segment number and its record numbers.
-type Segment = (SpoolId, u64, Range<u64>);
+/// A segment that takes no more writes.
+struct Segment {
+    spool: SpoolId,
+    number: u64,
+    records: Range<u64>,
+}
 
 #[derive(PartialEq, Eq)]
 enum Outcome {
@@ -198,7 +211,9 @@ fn sealed_segments(backlog: &mut Backlog) -> Option<Vec<Segment>> {
         if id != OWN && !reader.is_indexed() {
             return None;
         }
-        segments.extend(reader.sealed_segments().into_iter().map(|it| (id, it.0, it.1)));
+        for (number, records) in reader.sealed_segments() {
+            segments.push(Segment { spool: id, number, records });
+        }
     }
     Some(segments)
 }
@@ -212,16 +227,18 @@ fn evict(
     mut wanted_bytes: u64,
 ) -> Outcome {
     let mut outcome = Outcome::Nothing;
-    for (id, segment, records) in segments {
+    for Segment { spool: id, number: segment, records } in segments {
         let is_first =
-            |it: &Reader| it.sealed_segments().first().is_some_and(|it| it.0 == *segment);
+            |it: &Reader| it.sealed_segments().first().is_some_and(|(first, _)| first == segment);
         let Some(reader) = backlog.reader(*id) else { continue };
         let was_first = is_first(reader);
         let used_bytes = reader.used_bytes();
+
         let mut bytes = 0;
         for victim in victims {
             bytes += backlog.evict(*id, victim, records.clone());
         }
+
         let Some(reader) = backlog.reader(*id).filter(|_| bytes > 0) else { continue };
         let is_released = was_first && !is_first(reader);
         if reader.compact(true, Some(*segment), thin) || is_released {
@@ -243,6 +260,7 @@ fn drop_segment(backlog: &mut Backlog, spool: SpoolId, segment: u64, records: Ra
     if !backlog.reader(spool).is_some_and(|reader| reader.would_release(segment)) {
         return;
     }
+
     let keys = backlog.keys();
     for key in keys.iter() {
         let victim = Victim { queue: key.clone(), spares_errors: false };
@@ -252,6 +270,7 @@ fn drop_segment(backlog: &mut Backlog, spool: SpoolId, segment: u64, records: Ra
         let in_doubt = Selection { spool, queue, ranges: vec![records.clone()] };
         backlog.resolve(&in_doubt, Resolution::Dropped(DropReason::InDoubt), true);
     }
+
     if let Some(reader) = backlog.reader(spool) {
         reader.release();
     }
@@ -270,14 +289,22 @@ pub(crate) fn thin_with(
     frame: &Frame,
     unresolved: &[Range<u64>],
 ) -> Option<ThinnedFrame> {
-    let unpacked =
-        frame.is_intact().then(|| DecompressedBatch::new(&frame.header(), frame.body()))?.ok()?;
+    if !frame.is_intact() {
+        return None;
+    }
+    let unpacked = DecompressedBatch::new(&frame.header(), frame.body()).ok()?;
+    if unpacked.record_count() != frame.record_count() {
+        return None;
+    }
+
     let index = |record: u64| (record - frame.first_record()) as u32;
     let kept: Vec<_> = unresolved.iter().map(|it| index(it.start)..index(it.end)).collect();
     let mut merger = Merger::default();
-    let is_whole = unpacked.record_count() == frame.record_count();
-    let merged = (is_whole && merger.push_sparse(&unpacked, &kept)).then_some(&mut merger)?;
-    let merged = merged.seal(codec.unwrap_or(unpacked.header().codec))?;
+    if !merger.push_sparse(&unpacked, &kept) {
+        return None;
+    }
+    let merged = merger.seal(codec.unwrap_or(unpacked.header().codec))?;
+
     let records = unresolved.first()?.start..unresolved.last()?.end;
     let is_smaller = merged.body.len() < frame.body().len();
     is_smaller.then_some(ThinnedFrame { records, header: merged.sealed.header, body: merged.body })

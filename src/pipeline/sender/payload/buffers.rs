@@ -59,12 +59,14 @@ impl BufferPool {
         if length < STEP_BYTES {
             return None;
         }
+
         let length = length.next_multiple_of(STEP_BYTES);
         let mut spares = self.spares.lock();
         let fitting = length..=length + length / 8;
         if let Some(index) = spares.iter().rposition(|it| fitting.contains(&it.pages.len())) {
             return Some(spares.remove(index).pages);
         }
+
         // The new mapping replaces spares of other sizes.
         let mut freed = 0;
         while freed < length && !spares.is_empty() {

@@ -79,6 +79,7 @@ impl Payload {
         if batch.records().next()?.ok()?.headers().any(|(own, _)| own == name) {
             return None;
         }
+
         let rewrite = Rewrite { note: Some((name, Some(value))), ..Rewrite::default() };
         let all = 0..batch.record_count();
         let copy = batch.cut(std::slice::from_ref(&all), &rewrite, &mut Compressor::none()).ok()?;
@@ -282,10 +283,13 @@ impl PayloadBuilder {
             let codec = self.codec_of(backlog, selection.spool, &frame);
             let wanted = encoding.codec.unwrap_or_else(|| self.accepted_codec(codec));
             if frame.records() == *records && wanted == stored_codec(&frame) {
-                let is_sound = frame.is_intact();
-                return is_sound.then_some(Payload::Stored(frame)).ok_or(BuildError::Range(0));
+                if !frame.is_intact() {
+                    return Err(BuildError::Range(0));
+                }
+                return Ok(Payload::Stored(frame));
             }
         }
+
         self.merge(backlog, selection, encoding, None, unpacked)
     }
 
@@ -319,6 +323,7 @@ impl PayloadBuilder {
             }
             parts.push((Arc::clone(frame), frame.indices(records)));
         }
+
         let codec = parts.iter().map(|(frame, _)| frame.codec).find(|codec| *codec != Codec::None);
         let codec =
             encoding.codec.unwrap_or_else(|| self.accepted_codec(codec.unwrap_or(Codec::None)));
@@ -416,6 +421,7 @@ impl PayloadBuilder {
     ) -> Result<Payload, BuildError> {
         let note = note.map(|(name, value)| (name, Some(value)));
         let rewrite = Rewrite { times: encoding.times, note };
+
         let mut codec = Codec::None;
         let mut previous: Option<Arc<UnpackedFrame>> = None;
         self.merger.clear();
@@ -428,9 +434,12 @@ impl PayloadBuilder {
             if !frame.append_to(&mut self.merger, frame.indices(records), &rewrite) {
                 return Err(BuildError::Range(index));
             }
-            codec = if codec == Codec::None { frame.codec } else { codec };
+            if codec == Codec::None {
+                codec = frame.codec;
+            }
             previous = Some(frame);
         }
+
         let codec = encoding.codec.unwrap_or_else(|| self.accepted_codec(codec));
         self.merger.seal(codec).map(Payload::Built).ok_or(BuildError::Range(0))
     }
@@ -450,10 +459,12 @@ impl PayloadBuilder {
         if let Some(cached) = self.recent.iter().map(|(it, _)| it).find(is_same) {
             return Ok(Arc::clone(cached));
         }
+
         let codec = self.codec_of(backlog, selection.spool, &frame);
         let unpacked =
             self.unpack(selection.spool, &frame, codec, None).ok_or(BuildError::Range(index))?;
         let unpacked = Arc::new(unpacked);
+
         // Only the latest frame without mixed keys is cached, as it may yield several dead letters.
         if let Some((other, _)) =
             backport::pop_back_if(&mut self.recent, |(_, is_mixed)| !*is_mixed)
@@ -500,6 +511,7 @@ impl PayloadBuilder {
         if !frame.is_intact() {
             return None;
         }
+
         let header = Header::decode(&frame.header()).ok()?;
         let raw: RawRecords = match &borrowed {
             Some(frame) => Box::new(StoredRecords(frame.clone())),
@@ -510,6 +522,7 @@ impl PayloadBuilder {
                 self.buffers.copy_of(scratch)
             }
         };
+
         let unpacked = DecompressedBatch::of_records(header, raw).ok()?;
         if unpacked.record_count() != frame.record_count() {
             return None;

@@ -8,12 +8,9 @@
 //! heap has a lower limit. Small frames, and frames whose records are not sorted by partition,
 //! reach that first.
 //!
-//! The window has 1 MiB per partition, from 8 MiB up to `batch.window_bytes_max`. Retries can take
-//! the same amount again.
-//!
-//! The window reads uncompressed records where the spool has them, and needs memory of its own only
-//! for those that it decompresses. That is returned after two idle seconds. The allocator may keep
-//! up to 8 MiB, or an eighth of a larger limit.
+//! The window grows with the number of partitions, from [`BYTES_MIN`] up to
+//! `batch.window_bytes_max`. Retries can take the same amount again. Its memory is returned after
+//! two idle seconds, except for the part on the heap ([`HEAP_DIVISOR`]).
 //!
 //! The window borrows uncompressed frames from the spool's mapping. Their checksum is verified when
 //! they enter it, and again after a merge if the mapping has lost pages. Another program that

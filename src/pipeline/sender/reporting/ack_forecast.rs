@@ -32,11 +32,13 @@ impl AckForecast {
         if delivered == self.delivered {
             return None;
         }
+
         let count = |it: &AckHistogram| it.batches.iter().sum::<u64>();
         // The totals start again if the sender is restarted.
         let batches = count(&latencies).saturating_sub(count(&self.latencies));
         let time = latencies.time.saturating_sub(self.latencies.time);
         let latency = time.checked_div(batches as u32).unwrap_or(Duration::ZERO);
+
         self.delivered = delivered;
         self.latencies = latencies;
         let longest = (latency * LATENCY_FACTOR).min(settings.acknowledgement_deadline());

@@ -72,6 +72,7 @@ impl EndSender {
         if !settings.target.scheme.may_take_ends() {
             mailbox.ends().peer_support = PeerSupport::Unsupported;
         }
+
         let nameless = arena.filter(|_| settings.target.scheme.routing == Routing::Partitions);
         let own = nameless.and_then(|(arena, index)| arena.destination_infos().get(*index));
         Self {
@@ -126,9 +127,11 @@ impl EndSender {
                 round.asked.retain(|asked| *asked != lane);
             }
         }
+
         if let Event::EndsAnswered { token, is_stored } = *event {
             self.handle_answer(cx, lane, token, is_stored);
         }
+
         if let Event::EndsProduced { token, answer } = event
             && let Some(topic) = &mut cx.watermark_topic
         {
@@ -160,6 +163,7 @@ impl EndSender {
     pub(crate) fn tell(&mut self, cx: &mut SenderContext, mailbox: &Mailbox) {
         self.finish_round(cx, mailbox);
         maintain_topic(cx, mailbox);
+
         let has_unreported = mailbox.losses().journal.has_unreported();
         let mut ends = mailbox.ends();
         if ends.peer_support == PeerSupport::Supported
@@ -167,20 +171,24 @@ impl EndSender {
         {
             ends.add_transient(&end);
         }
+
         if ends.has_watermarks() && !has_unreported && can_send(cx) {
             self.sent_watermarks = ends.take_watermarks();
             send_watermarks(cx, &self.sent_watermarks);
         }
+
         if ends.untold().is_empty() {
             return;
         }
         if is_unwanted(cx, &ends) {
             return ends.discard();
         }
+
         let may_tell =
             !has_unreported && !is_own_end_early(cx, ends.untold()) && cx.is_due(self.tell_at);
         let is_unavailable = cx.watermark_topic.as_ref().is_some_and(|it| it.is_unavailable());
         ends.set_stuck(self.is_failing || is_unavailable || !may_tell);
+
         if may_tell && self.round.is_none() && can_send(cx) {
             self.last_token += 1;
             self.round = Some(Round {
@@ -193,6 +201,7 @@ impl EndSender {
             });
         }
         drop(ends);
+
         if let Some(round) = &mut self.round {
             round.ask(cx);
         }
@@ -202,11 +211,13 @@ impl EndSender {
         let Some(round) = &mut self.round else { return };
         round.ask(cx);
         round.pending.retain(|lane| cx.pool.cluster(*lane).is_some());
+
         let awaits_others = cx.watermark_topic.is_none() && is_connecting(cx);
         let is_answered = round.pending.is_empty() && !awaits_others;
         if !is_answered && cx.now < round.until {
             return;
         }
+
         if round.is_stored {
             mailbox.ends().on_told(&round.ends);
             self.pause = Duration::ZERO;
@@ -225,6 +236,7 @@ impl EndSender {
         if !(is_needed || is_obsolete) || !cx.is_due(self.save_at) {
             return;
         }
+
         let untold = ends.untold().to_vec();
         drop(ends);
         let slot = &mut cx.backlog.own().slot;
@@ -253,6 +265,7 @@ impl Round {
                 }
             }
         }
+
         if let Some(topic) = &mut cx.watermark_topic
             && self.asked.is_empty()
             && let Some(lane) = topic.send(&mut cx.pool, cx.now, self.token, &self.ends)
@@ -260,6 +273,7 @@ impl Round {
             self.asked.push(lane);
             self.pending.push(lane);
         }
+
         cx.wake_by(self.until);
     }
 }

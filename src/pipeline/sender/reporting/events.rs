@@ -60,6 +60,7 @@ impl EventEmitter {
             self.errors.clear();
             self.errors_since = now;
         }
+
         let ServerError { address, reason } = error;
         let emitted = self.errors.entry(topic.clone()).or_default();
         if emitted.len() < ERRORS_MAX && !emitted.contains(&reason) {
@@ -91,6 +92,7 @@ impl EventEmitter {
             }
             self.known.insert(address, known);
         }
+
         for (address, _) in gone.into_iter().filter(|(_, known)| known.is_up == Some(true)) {
             self.notifier.notify(Event::ReceiverDown { address });
         }

@@ -113,6 +113,7 @@ impl Reporter {
         if self.is_relay || !self.withdrawals.is_search_due(cx.now) {
             return;
         }
+
         let mut causes = VecMap::new();
         if self.flush_tracker.output_state() != OutputState::Failing {
             causes.clone_from(&cx.retried);
@@ -120,6 +121,7 @@ impl Reporter {
                 causes.insert(queue.topic.into(), queue.cause);
             }
         }
+
         let is_flushing = self.flush_tracker.awaits_outcomes();
         let due = self.withdrawals.search(cx, &causes, is_flushing);
         for Withdrawal { selection, reports, cause } in due {
@@ -138,11 +140,13 @@ impl Reporter {
     /// no dead letter and no event.
     fn withdraw(&mut self, cx: &mut SenderContext, selection: &Selection, reports: &[Reported]) {
         self.journal_losses(cx);
+
         let topic = &selection.queue.topic;
         let mut losses = self.mailbox.losses();
         losses.on_withdrawal(topic);
         losses.take_back(topic, own_record(selection), reports);
         drop(losses);
+
         let backlog = &mut cx.backlog;
         let earlier_losses = backlog.earlier_losses.clone();
         backlog.resolve(selection, Resolution::Dropped(DropReason::Rejected), true);
@@ -163,9 +167,11 @@ impl Reporter {
         self.end_sender.set_failing(cx, is_failing);
         let waiting = Vec::from_iter(cx.backlog.queues().map(|(key, _)| &key.topic));
         cx.retried.retain(|topic, _| waiting.contains(&topic));
+
         if self.is_relay {
             return;
         }
+
         let retried = cx.retried.keys().map(|topic| &**topic);
         let blocked = Vec::from_iter(blocked.iter().map(|it| it.topic.as_str()).chain(retried));
         let mut losses = self.mailbox.losses();
@@ -182,6 +188,7 @@ impl Reporter {
             has_no_taker: losses.has_no_taker(),
         };
         drop(losses);
+
         let may_get_stuck =
             !waiting.is_empty() && (readiness.has_unreported || !blocked.is_empty());
         if may_get_stuck && !is_failing {

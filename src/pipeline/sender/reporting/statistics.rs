@@ -105,6 +105,7 @@ impl Statistics {
             sasl_cleartext: settings.sasl.insecure_cleartext,
             ..cx.pool.stats()
         };
+
         if let Some(local) = router.local_stats() {
             stats.bytes_wire = local.bytes;
             stats.receivers = vec![local.clone()];

@@ -172,7 +172,7 @@ impl WatermarkTopic {
     /// Looks for a leader that takes the waiting ends. Without one, returns when to call again.
     pub(super) fn search(&mut self, pool: &ConnectionPool, now: Moment) -> Option<Moment> {
         let is_silent = self.unanswered_since.is_some_and(|at| now.since(at) >= LEADER_TIME);
-        if self.partitions.is_none() || self.route(pool).is_some() && !is_silent {
+        if self.partitions.is_none() || (self.route(pool).is_some() && !is_silent) {
             return None;
         }
         if now < self.search_at {

@@ -65,19 +65,24 @@ impl Withdrawals {
         self.next_at = cx.now.after(INTERVAL);
         let earlier = std::mem::take(&mut self.found_at);
         let earlier_heads = std::mem::take(&mut self.other_heads);
+
         for queue in cx.backlog.keys() {
             let Some(cause) = causes.get(&queue.topic) else { continue };
             let is_replaceable = cx.backlog.mailbox().losses().has_better_topic(&queue.topic);
             for spool in cx.backlog.open_spools() {
                 let Some(head) = self.head(cx, spool, &queue, &earlier_heads) else { continue };
                 // Readers count a withdrawn report as lost, so it stays unless that helps.
-                let patience = match head.has_followers {
+                let patience = if head.has_followers && !cx.settings.target.scheme.makes_documents {
                     // Kafka refuses whole topics, and its later batches may have sequence numbers.
-                    true if !cx.settings.target.scheme.makes_documents => None,
-                    _ if is_flushing => Some(PATIENCE),
-                    true => Some(FOLLOWERS_PATIENCE),
-                    false => (is_replaceable || spool != OWN).then_some(PATIENCE),
+                    None
+                } else if is_flushing {
+                    Some(PATIENCE)
+                } else if head.has_followers {
+                    Some(FOLLOWERS_PATIENCE)
+                } else {
+                    (is_replaceable || spool != OWN).then_some(PATIENCE)
                 };
+
                 for (selection, reports) in head.frames {
                     let since = earlier.get(&selection.position()).copied().unwrap_or(cx.now);
                     self.found_at.insert(selection.position(), since);
@@ -101,13 +106,17 @@ impl Withdrawals {
     ) -> Option<Head> {
         let source = cx.backlog.source(spool)?;
         let instance = source.slot.instance();
-        source.reader.queue(queue).filter(|it| it.error_bytes > 0)?;
+        if source.reader.queue(queue)?.error_bytes == 0 {
+            return None;
+        }
+
         let mut frames = Vec::new();
         let mut next = 0;
         while let Some(entry) = cx.backlog.reader(spool)?.find(queue, next).ok()? {
             next = entry.records().end;
             let ranges = cx.backlog.reader(spool)?.unresolved(&entry);
             let frame = Selection { spool, queue: queue.clone(), ranges };
+
             let mut reports = None;
             if entry.has_errors && !known_others.contains(&frame.position()) {
                 let payload = cx.payloads.build(&mut cx.backlog, &frame, Encoding::default(), &[]);

@@ -3,6 +3,16 @@
 use crate::batch::{Codec, Times};
 use crate::pipeline::sender::backlog::selection::Selection;
 use crate::pipeline::sender::routers::retry::RetryState;
+use crate::primitives::ids::LaneId;
+
+/// One attempt to send a batch.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct SendAttempt {
+    /// The lane that has reserved room for the batch.
+    pub(crate) lane: LaneId,
+    /// The unique ID of the attempt.
+    pub(crate) token: u64,
+}
 
 /// The codec and timestamps with which a batch is sent. They differ from the stored ones if the
 /// destination has refused those. For Kafka the codec is fixed when the batch is first built.
@@ -29,11 +39,12 @@ impl Encoding {
             Times::AtMost(time_ms) => (1, time_ms),
             Times::All(time_ms) => (2, time_ms),
         };
-        (self.codec.map_or(0, |codec| 1 + u16::from(codec.number())) | kind << 4, time_ms)
+        let codec = self.codec.map_or(0, |codec| 1 + u16::from(codec.number()));
+        (codec | (kind << 4), time_ms)
     }
 
     pub(crate) fn from_stored(rewrite: u16, time_ms: i64) -> Self {
-        let times = match rewrite >> 4 & 3 {
+        let times = match (rewrite >> 4) & 3 {
             1 => Times::AtMost(time_ms),
             2 => Times::All(time_ms),
             _ => Times::Kept,

@@ -92,9 +92,11 @@ impl LocalRouter {
         if self.has_ended {
             return discard_all(cx);
         }
+
         if self.in_flight.is_none() && cx.settlements.is_empty() && cx.is_due(self.retry_at) {
             self.submit(cx);
         }
+
         if self.in_flight.is_some() {
             cx.wake_by(cx.now.after(PROGRESS_INTERVAL));
         } else {
@@ -118,6 +120,7 @@ impl LocalRouter {
         if !self.is_file() {
             return;
         }
+
         let next_at = cx.now.after(MAINTENANCE_INTERVAL);
         if cx.is_due(*self.maintain_at.get_or_insert(next_at)) {
             self.maintain_at = Some(next_at);
@@ -164,20 +167,24 @@ impl LocalRouter {
         let mut selection = offer.selection;
         selection.ranges.truncate(1);
         let records = selection.ranges[0].clone();
+
         let Ok(frame) = cx.backlog.load(&selection, &records) else { return };
         let instance = cx.backlog.source(selection.spool).map(|source| source.slot.instance());
         let Some((frame, instance)) = frame.zip(instance) else {
             return cx.settle(selection, None, Resolution::Dropped(DropReason::Unreadable));
         };
+
         let is_own = selection.spool == OWN && !self.is_relay;
         if is_own && self.write_at_once(cx, &selection, &frame) {
             return;
         }
+
         let former_style = self.former_style(cx, &selection);
         let source = cx.backlog.source(selection.spool).filter(|_| selection.spool != OWN);
         let former_file = source.and_then(|source| former_file(&cx.settings, &source.slot));
         let frame = Box::new(frame);
         self.writer.submit(Job { instance, records, frame, is_own, former_file, former_style });
+
         cx.retries += u64::from(self.backoff.has_failed());
         cx.backlog.acquire(&selection);
         self.in_flight = Some(InFlight { selection, progressed_at: cx.now });
@@ -197,12 +204,14 @@ impl LocalRouter {
         if may_hang_others || frame.body().len() > AT_ONCE_BYTES_MAX || !frame.is_intact() {
             return false;
         }
+
         let records = selection.ranges[0].clone();
         let position = |number: u64| (number - frame.first_record()) as usize;
         let first = (cx.backlog.own().slot.instance(), records.start);
         let batch = StoredBatch { header: &frame.header(), body: frame.body() };
         let wanted = position(records.start)..position(records.end);
         let written = self.output.write_at_once(first, batch, wanted);
+
         if written.records == records.end - records.start {
             self.stats.batches += 1;
         }
@@ -215,9 +224,11 @@ impl LocalRouter {
         if written.records == 0 {
             return;
         }
+
         let start = selection.ranges[0].start;
         let records = Vec::from_iter(std::iter::once(start..start + written.records));
         cx.settle(selection.with(records), None, Resolution::Delivered);
+
         self.backoff.reset();
         self.stats.is_connected = true;
         self.stats.records += written.records;
@@ -230,6 +241,7 @@ impl LocalRouter {
         if selection.spool == OWN || cx.settings.batch.json_style().is_some() {
             return None;
         }
+
         let slot = &cx.backlog.source(selection.spool)?.slot;
         if self.former.as_ref().is_none_or(|(instance, _)| *instance != slot.instance()) {
             let line =
@@ -245,6 +257,7 @@ impl LocalRouter {
         for notice in cx.settings.local.formatting.take_diverted() {
             cx.backlog.mailbox().add_warning(notice);
         }
+
         for reason in self.output.take_warnings() {
             self.stats.last_failure.clone_from(&reason);
             cx.backlog.mailbox().add_warning(reason.clone());
@@ -255,6 +268,7 @@ impl LocalRouter {
 
     fn collect(&mut self, cx: &mut SenderContext) {
         let Some(mut flight) = self.in_flight.take() else { return };
+
         let progress = self.writer.take_progress();
         if progress.written.records > 0 {
             self.settle(cx, &flight.selection, progress.written);
@@ -264,6 +278,7 @@ impl LocalRouter {
         if self.stats.is_connected && cx.now.since(flight.progressed_at) >= STALLED_AFTER {
             self.record_outage(BLOCKED.to_owned());
         }
+
         let Some(outcome) = progress.outcome else {
             self.in_flight = Some(flight);
             return;

@@ -88,7 +88,8 @@ impl ProducerIdManager {
     /// If `unusable` names an ID that the server has refused, the current ID is discarded only if
     /// it is that one. Late errors for an old ID are therefore ignored.
     pub(crate) fn replace(&mut self, unusable: Option<i64>) {
-        if matches!(self.state, Idempotence::Enabled(it) if unusable.is_none_or(|id| id == it.id)) {
+        let Idempotence::Enabled(current) = self.state else { return };
+        if unusable.is_none_or(|id| id == current.id) {
             self.state = Idempotence::Pending;
             self.request_at = Some(Moment(0));
         }
@@ -116,17 +117,20 @@ impl ProducerIdManager {
     /// Notes a temporary failure of a request. Returns false for the first one, which is routine
     /// while a broker fetches its first block of IDs from the controller.
     pub(crate) fn handle_failed(&mut self, reason: String) -> bool {
-        self.state == Idempotence::Pending && self.obstacle.replace(reason).is_some()
+        if self.state != Idempotence::Pending {
+            return false;
+        }
+        let previous = self.obstacle.replace(reason);
+        previous.is_some()
     }
 
     /// Notes that the server has accepted a batch, which shows that the client may write. If a
     /// producer ID was refused earlier, that permission may be new. The first accepted batch
     /// therefore triggers another request for an ID.
     pub(crate) fn handle_written(&mut self, now: Moment) {
-        if self.state == Idempotence::Disabled
-            && self.request_at.is_some()
-            && !std::mem::replace(&mut self.has_written, true)
-        {
+        let was_denied = self.state == Idempotence::Disabled && self.request_at.is_some();
+        if was_denied && !self.has_written {
+            self.has_written = true;
             self.request_at = Some(now);
         }
     }
@@ -143,8 +147,10 @@ impl ProducerIdManager {
         if at > now {
             return Some(at);
         }
+
         let pause = if self.state == Idempotence::Pending { PAUSE } else { DENIED_PAUSE };
         self.request_at = Some(now.after(pause));
+
         let is_sent = pool.in_turn().any(|lane| {
             pool.connection(lane).is_some_and(&may_ask)
                 && pool.cluster(lane).is_some_and(|cluster| cluster.request_producer_id(now))

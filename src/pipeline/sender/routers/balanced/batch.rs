@@ -109,7 +109,7 @@ impl BalancedBatch {
     /// Whether the batch has been sent, and has failed, although it cannot be made smaller.
     pub(super) fn has_failed_alone(&self) -> bool {
         let is_single = self.batch.selection.record_count() == 1;
-        self.batch.retry.suspicion.is_isolated || is_single && self.batch.attempts > 0
+        self.batch.retry.suspicion.is_isolated || (is_single && self.batch.attempts > 0)
     }
 
     /// Removes and returns the records from the first one that is too far ahead of the batch's
@@ -118,6 +118,7 @@ impl BalancedBatch {
         if self.span.length_ms() <= REORDER_MS_MAX {
             return None;
         }
+
         let selection = &self.batch.selection;
         let count = cx.payloads.count_within(&mut cx.backlog, selection, REORDER_MS_MAX);
         let rest = count.map(|count| self.split_off(count));
@@ -162,6 +163,7 @@ impl BalancedBatch {
         if !self.is_suspended {
             return Ok(());
         }
+
         let pending = backlog.resume(&self.batch.selection)?;
         if pending.record_count() != self.batch.selection.record_count() {
             self.sequence = None;

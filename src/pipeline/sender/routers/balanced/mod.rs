@@ -7,40 +7,6 @@
 //!
 //! All logdrive receivers share one series of sequence numbers. They ignore gaps in it and only
 //! detect repeats, so a retry keeps its numbers whichever receiver gets it.
-//!
-//! # Errors of the HTTP outputs
-//!
-//! After 401, 404, a redirect, a red, read-only or closed index, a shard limit, 408, 429 or 503,
-//! the topic or daily index is paused on that server, and probed with exponential backoff. No
-//! record is dropped.
-//!
-//! `Retry-After` pauses the whole server, for at most 5 minutes. If a topic gets it repeatedly, or
-//! while the server takes other topics, only that topic waits.
-//!
-//! Once a topic has failed, it gets requests of its own and cannot occupy every connection. Before
-//! that, a request that the server never answers can delay other topics until
-//! `acknowledgement.deadline`.
-//!
-//! After these responses, which reject records, the client acts as follows:
-//!
-//! * 413: Sends smaller requests, and drops a record that is too large alone.
-//! * Elasticsearch mapping error: Retries once with the attributes in the string `attributes_json`,
-//!   and then drops the document.
-//! * A document in Elasticsearch's failure store: Treats it as a mapping error. The failure store
-//!   keeps a copy of each attempt.
-//! * OTLP 400, 422: Sends smaller requests, in case the size was the cause. A request of up to
-//!   4 KiB is dropped whole, since OTLP forbids a retry.
-//! * OTLP partial success: Counts the records as `rejected` and `dead_letters_lost`.
-//!
-//! An index that rejects over 1,000 documents in a row is paused, and keeps its backlog.
-//!
-//! After an OTLP rejection the topic pauses too. It is probed with single records, and each
-//! rejected probe is dropped unless another server works. A partial success does not name its
-//! records, so the numbers in its loss report are approximate.
-//!
-//! Acknowledged records are not resent, except from a spool of an earlier release, which may repeat
-//! the neighbours of unfinished ones. An `http` or `otlp` server that stores part of a request and
-//! responds with an error receives duplicates.
 
 mod batch;
 mod http;
@@ -63,7 +29,7 @@ use crate::pipeline::sender::connections::load_balancer::{
 use crate::pipeline::sender::context::{Rejection, SenderContext};
 use crate::pipeline::sender::options::keeps_order;
 use crate::pipeline::sender::payload::{BuildError, Payload};
-use crate::pipeline::sender::routers::batch::Encoding;
+use crate::pipeline::sender::routers::batch::{Encoding, SendAttempt};
 use crate::pipeline::sender::routers::producer::{Idempotence, ProducerIdManager, Sequence};
 use crate::pipeline::sender::routers::retry;
 use crate::pipeline::sender::routers::retry::breakers::{
@@ -106,6 +72,14 @@ struct ReadSummary {
     /// Whether a receiver has refused a batch while other connections to its address are usable.
     /// Only this connection then backs off.
     is_refused: bool,
+}
+
+/// The retry policy's verdict on an attempt.
+struct Decision {
+    verdict: Verdict,
+    /// Whether rejected records are known to be at fault. They are not if the server keeps
+    /// rejecting requests that must not be retried.
+    is_proven: bool,
 }
 
 /// The result of a queue's turn to send a batch.
@@ -160,13 +134,16 @@ impl BalancedRouter {
     pub(crate) fn dispatch(&mut self, cx: &mut SenderContext) {
         self.update_queues(cx);
         self.probes = self.breakers.poll_probes(cx.now, |it| self.in_flight.contains_key(&it));
+
         let mut keys = Vec::from_iter(self.queues.keys().cloned());
         // Of a topic's days, the newest is the least likely to be blocked.
         sort::by_key(&mut keys, |key| {
             (self.queues[key].last_token, key.topic.clone(), Reverse(key.class))
         });
+
         let yielding = self.take_turns(cx, keys.into(), false);
         self.take_turns(cx, yielding, true);
+
         // An overdue retry waits for a lane, and a free lane wakes the loop anyway.
         let retries = self.queues.values().filter_map(|queue| queue.poll_timeout(cx.now));
         if let Some(at) = retries.chain(self.breakers.poll_timeout(cx.now)).min() {
@@ -189,9 +166,11 @@ impl BalancedRouter {
                 cx.backlog.requeue(&pending.batch.selection);
             }
         }
+
         if let Some(http) = &mut self.http {
             http.retain(cx.now, &self.queues);
         }
+
         for key in keys {
             self.queue(&key);
         }
@@ -208,6 +187,7 @@ impl BalancedRouter {
         let mut yielding = VecDeque::new();
         let mut has_sent = false;
         let mut needs_lanes = false;
+
         while let Some(key) = keys.pop_front() {
             let turn = self.take_turn(cx, &key, is_last_round);
             if matches!(turn, Turn::Refused | Turn::Full) {
@@ -216,6 +196,7 @@ impl BalancedRouter {
                 let has_backlog = has_sent && !self.is_blocked(cx, &key);
                 needs_lanes |= is_delayed || has_backlog;
             }
+
             match turn {
                 Turn::Sent => {
                     has_sent = true;
@@ -229,6 +210,7 @@ impl BalancedRouter {
                 }
             }
         }
+
         if needs_lanes {
             cx.pool.scale_out(cx.now);
         }
@@ -239,6 +221,7 @@ impl BalancedRouter {
         if self.is_blocked(cx, key) {
             return self.send_probe(cx, key);
         }
+
         // Retries go first, except after a failure. A new connection carries one batch until it
         // succeeds, and that must not always be a batch that makes the server disconnect.
         let mut result = Turn::Idle;
@@ -280,13 +263,16 @@ impl BalancedRouter {
         if let Some(pending) = ready.and_then(|it| queue.take_ready(it)) {
             return self.send(cx, Candidate { pending, origin: Origin::Queue(Wait::Ready) }, None);
         }
+
         if queue.is_full() {
             return Turn::Idle;
         }
+
         let Some(offer) = cx.backlog.peek(key) else { return Turn::Idle };
         if offer.is_out_of_turn && !is_last_round {
             return Turn::Yields;
         }
+
         let candidate = probes::acquire(cx, &offer);
         let turn = self.send(cx, candidate, None);
         if turn == Turn::Sent {
@@ -302,6 +288,7 @@ impl BalancedRouter {
         while let Some(pending) = queue.take_due(cx.now) {
             queue.push(pending, Wait::Ready);
         }
+
         while let Some(mut probe) = self.take_probe(key) {
             let Some(candidate) = self.choose_probe(cx, &mut probe) else { continue };
             match self.send(cx, candidate, Some(&probe)) {
@@ -328,12 +315,14 @@ impl BalancedRouter {
         if !cx.pool.balancer.lanes().any(is_idle) && self.http.is_some() {
             return None;
         }
+
         let queue = self.queues.get_mut(&probe.queue)?;
         let canary = match &mut self.http {
             _ if probe.reach == Reach::Oldest => None,
             Some(http) => http.canary_batch(cx, queue, probe),
             None => probes::newest(cx, queue, &probe.queue),
         };
+
         if canary.is_some() {
             return canary;
         }
@@ -369,6 +358,7 @@ impl BalancedRouter {
     ) -> Turn {
         let Candidate { mut pending, origin } = candidate;
         let key = pending.queue().clone();
+
         if let Some(http) = &mut self.http {
             http.release(&pending);
         }
@@ -381,6 +371,8 @@ impl BalancedRouter {
             cx.wake_by(cx.now);
             return Turn::Sent;
         }
+
+        // A queue that still works elsewhere tests a paused server with an ordinary batch.
         if probe.is_none()
             && let Some(due) = self.take_probe(&key)
             && let diverted = (Probe { reach: Reach::Oldest, ..due })
@@ -389,6 +381,7 @@ impl BalancedRouter {
             self.transmit(cx, pending, &reserved, Some(&diverted));
             return Turn::Sent;
         }
+
         match self.reserve(cx, &pending, probe) {
             Ok(reserved) => {
                 self.transmit(cx, pending, &reserved, probe);
@@ -431,6 +424,7 @@ impl BalancedRouter {
         if pending.sequence.is_none() && self.producer.state == Idempotence::Pending {
             return Err(Turn::Refused);
         }
+
         let http = self.http.as_ref();
         let joins = match http.map_or(Placement::Anywhere, |it| it.placement(pending)) {
             _ if probe.is_some_and(|probe| probe.reach != Reach::Oldest) => None,
@@ -438,12 +432,14 @@ impl BalancedRouter {
             Placement::Joining(lane) => Some(lane),
             Placement::Nowhere => return Err(Turn::Refused),
         };
+
         let queue_max = if probe.is_some() { 1 } else { self.breakers.batches_max(key) };
         let batches_max = queue_max.min(pending.batches_max);
         let bytes = pending.bytes();
         let info = BatchInfo { topic: &key.topic, partition: PARTITION, bytes, batches_max };
         let demand = http.map_or(Demand::NONE, |it| it.demand(pending, probe));
         let standing = self.standing(cx, key, probe.is_some());
+
         let lanes = cx.pool.connections().filter(|connection| connection.is_open).count();
         let now = cx.now;
         let allows = |lane: LaneId, server: Target| {
@@ -460,11 +456,14 @@ impl BalancedRouter {
             };
             is_open && http.is_none_or(has_room)
         };
+
         let reservation = cx.reservation(bytes);
         if let Some((lane, server)) = cx.pool.assign(now, reservation, &info, joins, allows) {
             let token = reservation.token;
             return Ok(Reserved { lane, server, token, standing, batches_max, demand });
         }
+
+        // The lanes are full only if they would take no other batch either.
         let other = BatchInfo { batches_max: usize::MAX, ..info };
         let rooms = [Room::Free, Room::Joins, Room::OtherTopic];
         if joins.is_some() || rooms.into_iter().any(|room| cx.pool.has_room(&other, room)) {
@@ -483,6 +482,7 @@ impl BalancedRouter {
     ) {
         let Reserved { lane, server, token, batches_max, demand, .. } = *reserved;
         let key = pending.queue().clone();
+
         if let Some(rest) = self.http.as_ref().and_then(|it| it.split_off_far(cx, &mut pending)) {
             self.enqueue_rest(cx, rest);
         }
@@ -490,21 +490,31 @@ impl BalancedRouter {
         if probe.is_some_and(|probe| probe.is_sample && !takes_first(probe)) {
             self.keep_last_record(cx, &mut pending);
         }
+
         let Some(payload) = build(cx, &mut pending) else {
             cx.pool.handle_returned(cx.now, lane, token);
             return self.enqueue(cx, pending, Wait::Until(cx.now.after(RETRY.shortest)));
         };
         self.number_batch(cx, &mut pending, &payload);
+
         if let Some(probe) = probe {
             self.breakers.record_probe(cx.now, probe, token);
         }
+
         let bytes = if self.http.is_some() { pending.bytes() } else { payload.bytes() };
         let info = BatchInfo { topic: &key.topic, partition: PARTITION, bytes, batches_max };
         pending.batch.request_bytes_max = demand.request_bytes_max;
-        cx.transmit((lane, token), &mut pending.batch, payload, pending.sequence, info);
+        cx.transmit(
+            SendAttempt { lane, token },
+            &mut pending.batch,
+            payload,
+            pending.sequence,
+            info,
+        );
         if let Some(http) = &mut self.http {
             http.on_sent(cx.now, &pending, reserved);
         }
+
         let queue = self.queue(&key);
         queue.in_flight += 1;
         queue.last_token = token;
@@ -528,6 +538,7 @@ impl BalancedRouter {
         let Some(InFlight { pending, lane, attempt, .. }) = self.in_flight.get_mut(&token) else {
             return;
         };
+
         let mut rest = None;
         if part.records < pending.batch.selection.record_count() {
             let seen = self.breakers.observations(pending.queue(), attempt.server);
@@ -538,10 +549,13 @@ impl BalancedRouter {
             let records = part.records;
             cx.pool.balancer.resize(*lane, BatchReservation { token, bytes, records });
         }
+
         if let Some(http) = &mut self.http {
             http.on_included(cx.now, *lane, pending, part);
         }
+
         let Some(mut rest) = rest else { return };
+        // These records were not part of the attempt.
         rest.batch.attempts -= 1;
         self.enqueue_rest(cx, rest);
         cx.pool.scale_out(cx.now);
@@ -566,15 +580,18 @@ impl BalancedRouter {
         pending: &mut BalancedBatch,
         payload: &Payload,
     ) {
-        let frame = if let Payload::Stored(frame) = payload { Some(frame) } else { None };
-        let records = pending.batch.selection.record_count();
-        let frame = frame.filter(|frame| frame.record_count() == records);
         let is_numbered = cx.settings.target.scheme.is_numbered;
         let is_first = pending.batch.attempts == 0;
-        if pending.sequence.is_some() || !is_numbered && !is_first {
+        if pending.sequence.is_some() || (!is_numbered && !is_first) {
             return;
         }
+
+        let records = pending.batch.selection.record_count();
         let spool = pending.batch.selection.spool;
+        let frame = match payload {
+            Payload::Stored(frame) if frame.record_count() == records => Some(frame),
+            _ => None,
+        };
         if is_numbered
             && is_first
             && spool != OWN
@@ -584,6 +601,7 @@ impl BalancedRouter {
             pending.sequence = Some(Sequence { producer_id, epoch, next });
             return;
         }
+
         pending.sequence = self.assign(records);
         let Sequence { producer_id, epoch, next } = pending.sequence.unwrap_or(Sequence::NONE);
         let send_state =
@@ -596,6 +614,7 @@ impl BalancedRouter {
 
     fn assign(&mut self, records: u32) -> Option<Sequence> {
         let Idempotence::Enabled(producer) = self.producer.state else { return None };
+
         let current = self.next_sequence.filter(|it| it.producer_id == producer.id);
         let mut sequence = current.unwrap_or(Sequence::first(producer));
         if sequence.after(records).is_none() {
@@ -605,6 +624,7 @@ impl BalancedRouter {
             };
             sequence = next_epoch;
         }
+
         self.next_sequence = sequence.after(records);
         Some(sequence)
     }
@@ -619,6 +639,7 @@ fn build(cx: &mut SenderContext, pending: &mut BalancedBatch) -> Option<Payload>
     } else {
         cx.payloads.build(&mut cx.backlog, &batch.selection, batch.encoding, &[])
     };
+
     match built {
         Ok(payload) => Some(payload),
         Err(BuildError::Unavailable) => None,
@@ -655,12 +676,14 @@ impl BalancedRouter {
         let lane = flight.lane;
         let server = flight.attempt.server;
         let key = flight.pending.queue().clone();
+
         let mut summary = self.read_summary.take().unwrap_or_else(|| {
             let view = cx.pool.balancer.lanes().nth(lane.0 as usize);
             let batches = view.map_or(0, |it| it.in_flight_batches);
             ReadSummary { batches, ..ReadSummary::default() }
         });
         cx.report_answer(lane, &flight.pending.batch, &answer);
+
         let reason = answer.reason().map(str::to_owned);
         let is_regroup = matches!(answer, Answer::Regroup(_));
         let is_of_server = matches!(&answer, Answer::Retriable(it) if it.scope == Scope::Server);
@@ -669,19 +692,24 @@ impl BalancedRouter {
             && is_of_server
             && !self.breakers.is_paused(&key, server)
             && cx.pool.balancer.has_usable_sibling(lane);
-        let (verdict, is_proven) =
+        let Decision { verdict, is_proven } =
             self.decide(cx, &mut flight, answer, summary.batches, blames_lane);
+
         let is_acknowledged = verdict.is_acknowledged();
         summary.is_overloaded |= verdict.is_overloaded();
         self.update_connection(cx, &flight, token, &verdict);
         if is_regroup {
             // The batch was not sent, so the next attempt does not count as a retry.
-            flight.pending.batch.attempts -= u32::from(flight.pending.batch.attempts == 1);
+            if flight.pending.batch.attempts == 1 {
+                flight.pending.batch.attempts = 0;
+            }
             summary.batches -= 1;
             cx.pool.scale_out(cx.now);
         }
+
         let is_paused = self.breakers.is_paused(&key, server);
         self.apply(cx, flight.pending, verdict, is_paused, is_proven);
+
         let queue = self.queue(&key);
         if is_acknowledged && !queue.is_full() {
             queue.failure = None;
@@ -689,6 +717,7 @@ impl BalancedRouter {
             let since = queue.failure.take().map_or(cx.now, |(since, _)| since);
             queue.failure = Some((since, reason));
         }
+
         // A standby also replaces a server that refuses every topic.
         let fails_over =
             || cx.settings.transport.standby.is_some() && !self.breakers.is_in_use(cx.now, server);
@@ -699,9 +728,6 @@ impl BalancedRouter {
 
     /// Asks the retry policy for its verdict on an attempt that was one of `request_batches` in its
     /// request. The circuit breakers observe the answer, unless only the lane is to blame.
-    ///
-    /// Also returns whether rejected records are known to be at fault. They are not if the server
-    /// keeps rejecting requests that must not be retried.
     fn decide(
         &mut self,
         cx: &mut SenderContext,
@@ -709,7 +735,7 @@ impl BalancedRouter {
         mut answer: Answer,
         request_batches: usize,
         blames_lane: bool,
-    ) -> (Verdict, bool) {
+    ) -> Decision {
         let InFlight { pending, attempt, probe, body, .. } = flight;
         if let Some(http) = &mut self.http {
             // The failures of one server do not limit the requests to another that works.
@@ -718,6 +744,7 @@ impl BalancedRouter {
             answer = http.observe(cx, pending, *probe, body, answer);
         }
         pending.was_far_probe |= *probe == Some(Reach::Next);
+
         let key = pending.queue().clone();
         let is_numbered = cx.settings.target.scheme.is_numbered;
         let may_divide = match answer {
@@ -736,6 +763,7 @@ impl BalancedRouter {
             breaker_backoff: Some(self.breakers.backoff_limits()),
             wall_ms: cx.pool.wall_ms(),
         };
+
         let observation = retry::observe(&pending.batch, &answer, &inputs);
         let is_unretriable = observation == Observation::Failed(FailureKind::Unretriable);
         if !blames_lane {
@@ -748,13 +776,16 @@ impl BalancedRouter {
                 self.breakers.observe_retry_after(cx.now, &key, server, retriable, inputs.wall_ms);
             cx.throttled_ms += pause.as_millis() as u64;
         }
+
         let verdict = cx.decide_with(&mut pending.batch, answer, &inputs);
         self.has_just_failed = !verdict.is_acknowledged();
         self.queue(&key).has_failed = !verdict.is_acknowledged();
-        if let Some(http) = self.http.as_mut().filter(|_| verdict.is_acknowledged()) {
+        if verdict.is_acknowledged()
+            && let Some(http) = &mut self.http
+        {
             http.on_accepted(pending, *probe);
         }
-        (verdict, !is_unretriable || inputs.seen.failures == 0)
+        Decision { verdict, is_proven: !is_unretriable || inputs.seen.failures == 0 }
     }
 
     /// Applies what a verdict means for the connection and the producer ID.
@@ -771,6 +802,7 @@ impl BalancedRouter {
         } else {
             cx.pool.handle_returned(cx.now, lane, token);
         }
+
         match verdict {
             Verdict::Delivered(_) => self.producer.handle_written(cx.now),
             Verdict::Retry(_, retriable) if retriable.hint == RetryHint::Reconnect => {
@@ -804,6 +836,7 @@ impl BalancedRouter {
     ) {
         let selection = &mut pending.batch.selection;
         let mut wait = Wait::Ready;
+
         match verdict {
             Verdict::Delivered(_) => cx.settle(selection.take(), None, Resolution::Delivered),
             Verdict::Unconfirmed => cx.settle(selection.take(), None, Resolution::Unconfirmed),
@@ -816,8 +849,11 @@ impl BalancedRouter {
             }
             Verdict::Retry(pause, _) => {
                 if pending.backoffs < HOLDING_BACKOFFS_MAX {
-                    let backoffs = pending.backoffs + u32::from(!pause.is_zero());
-                    pending.backoffs = if is_paused { 0 } else { backoffs };
+                    if is_paused {
+                        pending.backoffs = 0;
+                    } else if !pause.is_zero() {
+                        pending.backoffs += 1;
+                    }
                 }
                 if !pause.is_zero() {
                     wait = Wait::Until(cx.now.after(pause));
@@ -858,6 +894,7 @@ impl BalancedRouter {
                 }
             }
         }
+
         self.enqueue(cx, pending, wait);
     }
 
@@ -870,6 +907,7 @@ impl BalancedRouter {
     pub(crate) fn finish_read(&mut self, cx: &mut SenderContext, lane: LaneId) {
         let Some(summary) = self.read_summary.take() else { return };
         let ReadSummary { is_overloaded, is_failing, is_refused, .. } = summary;
+
         if is_failing && let Some(server) = cx.pool.connection(lane).map(|it| it.target) {
             let refuses_all = !self.breakers.is_in_use(cx.now, server);
             if refuses_all && cx.pool.has_alternative(server) {
@@ -883,6 +921,7 @@ impl BalancedRouter {
         } else if is_refused {
             cx.pool.balancer.handle_refused(cx.now, lane);
         }
+
         if is_overloaded || is_failing {
             cx.pool.balancer.throttle(cx.now);
         }
@@ -890,11 +929,16 @@ impl BalancedRouter {
 
     /// Handles attempts whose connections closed without a response.
     pub(crate) fn handle_lost(&mut self, cx: &mut SenderContext, tokens: &[u64]) {
-        let flights = Vec::from_iter(tokens.iter().filter_map(|it| self.finish_attempt(*it)));
+        let mut flights = Vec::new();
+        for token in tokens {
+            flights.extend(self.finish_attempt(*token));
+        }
+
         let mut batches: HashMap<LaneId, usize> = HashMap::new();
         for flight in &flights {
             *batches.entry(flight.lane).or_default() += 1;
         }
+
         for mut flight in flights {
             flight.pending.batch.losses += 1;
             flight.pending.is_in_doubt = true;
@@ -903,12 +947,14 @@ impl BalancedRouter {
                 self.enqueue(cx, flight.pending, Wait::Ready);
                 continue;
             }
+
             let server = flight.attempt.server;
             let reason = cx.pool.last_failure(&cx.pool.label(server)).unwrap_or_default();
             let answer =
                 Answer::Retriable(Retriable::new(RetryHint::Reconnect, Scope::Server, reason));
             let request_batches = batches[&flight.lane];
-            let (verdict, is_proven) = self.decide(cx, &mut flight, answer, request_batches, false);
+            let Decision { verdict, is_proven } =
+                self.decide(cx, &mut flight, answer, request_batches, false);
             let is_paused = self.breakers.is_paused(flight.pending.queue(), server);
             self.apply(cx, flight.pending, verdict, is_paused, is_proven);
         }

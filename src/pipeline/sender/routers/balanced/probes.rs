@@ -22,6 +22,7 @@ pub(super) fn oldest(
     {
         return Some(acquire(cx, &offer));
     }
+
     let position = ready.or_else(|| queue.oldest_ready())?;
     if queue.is_ahead(&mut cx.backlog, key, position) {
         return None;
@@ -40,6 +41,7 @@ pub(super) fn newest(
     {
         return Some(acquire(cx, &newest));
     }
+
     let position = queue.newest_probe(i64::MAX)?;
     take(queue, position)
 }

@@ -103,10 +103,12 @@ impl Queue {
     pub(super) fn oldest_probe(&self) -> Option<Position> {
         let is_candidate = |it: &BalancedBatch| it.backoffs < HOLDING_BACKOFFS_MAX;
         let (first, oldest) = self.ready.iter().find(|(_, it)| is_candidate(it))?;
+
         let end_ms = oldest.span.first_ms.saturating_add(REORDER_MS_MAX);
         let is_near = |it: &BalancedBatch| !self.keeps_order || it.span.max_ms <= end_ms;
-        let frame = self.ready.range(*first..(first.0, oldest.entry.records().end));
-        least_suspected(frame.filter(|(at, it)| *at == first || is_candidate(it) && is_near(it)))
+        let (spool, _) = *first;
+        let frame = self.ready.range(*first..(spool, oldest.entry.records().end));
+        least_suspected(frame.filter(|(at, it)| *at == first || (is_candidate(it) && is_near(it))))
     }
 
     /// Returns the newest of the ready batches up to the time `end_ms` that are least likely to

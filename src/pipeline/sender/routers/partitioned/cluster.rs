@@ -76,10 +76,11 @@ impl Cluster {
     pub(super) fn is_due(&mut self, cx: &mut SenderContext, is_incomplete: bool) -> bool {
         let age_max = cx.settings.session.metadata_age_max;
         let expires_at = self.received_at.filter(|_| !is_incomplete).map(|at| at.after(age_max));
-        if expires_at.is_some_and(|at| at > cx.now && cx.now.since(self.request_at) > RETRY.longest)
-        {
+        let is_fresh = expires_at.is_some_and(|at| at > cx.now);
+        if is_fresh && cx.now.since(self.request_at) > RETRY.longest {
             self.backoff.reset();
         }
+
         cx.pool.connections().any(|it| it.is_open)
             && cx.is_due(expires_at.unwrap_or_default().max(self.request_at))
     }
@@ -114,9 +115,11 @@ impl Cluster {
             }
             identity = ClusterMatch::Replaced;
         }
+
         self.id = new.id.clone().or(self.id.take());
         self.received_at = Some(cx.now);
         self.bootstrap_at = None;
+
         if !new.brokers.is_empty() {
             self.brokers = new.brokers.iter().map(endpoint).collect();
             sort::by_key(&mut self.brokers, |broker| broker.id);
@@ -142,6 +145,7 @@ impl Cluster {
             self.bootstrap_at = None;
             return false;
         }
+
         let at = *self.bootstrap_at.get_or_insert(cx.now.after(BOOTSTRAP_INTERVAL));
         let has_hosts = cx.pool.endpoints().iter().any(|known| is_host(known.id));
         let is_due = (self.spares < self.brokers.len() || !has_hosts) && cx.is_due(at);
@@ -160,12 +164,14 @@ impl Cluster {
         let (mut chosen, others): (Vec<_>, Vec<_>) =
             self.brokers.iter().cloned().partition(|broker| leaders.contains(&broker.id));
         let first = self.first_spare.checked_rem(others.len()).unwrap_or_default();
-        chosen
-            .extend(others.iter().cycle().skip(first).take(self.spares.min(others.len())).cloned());
+        let spares = others.iter().cycle().skip(first).take(self.spares.min(others.len()));
+        chosen.extend(spares.cloned());
+
         let known = cx.pool.endpoints();
         if self.bootstrap_at.is_some() {
             chosen.extend(known.iter().filter(|known| is_host(known.id)).cloned());
         }
+
         if !chosen.is_empty() && chosen != known {
             cx.pool.replace_endpoints(cx.now, chosen);
         }

@@ -6,8 +6,8 @@
 //! backlog.
 //!
 //! A Kafka batch is formed when its partition can send, from the records that wait for it. It takes
-//! up to `batch.bytes`, or up to four times that if there are too few partitions for the round
-//! trip, and is also limited by the measured rate of the link. A backlog therefore drains in time
+//! up to `batch.bytes`, or up to [`GROWTH_MAX`] times that if there are too few partitions for the
+//! round trip, and is also limited by the link's measured rate. A backlog therefore drains in time
 //! proportional to its bytes. Merging keeps record order and identities, and recompresses in the
 //! sender thread, which the workers help with keyed records.
 //!
@@ -30,44 +30,6 @@
 //! runs are sent first, oldest first. Its records without a key stay in order within a partition.
 //! Without idempotence, a partition has only one keyed batch in flight to keep that order, and
 //! records without a key can be reordered by a retry.
-//!
-//! Key order across restarts has three conditions:
-//!
-//! * `spool.order` is `strict`, the default.
-//! * One process recovers the spools of the earlier runs.
-//! * Fewer than `adoption.slots_max` (16) of those spools have a batch in doubt for a blocked
-//!   partition. Further spools wait until the block ends, and their keys may be overtaken.
-//!
-//! # Changes of a topic or cluster
-//!
-//! * Topic is missing: logdrive requests its creation (`topic.auto_create`) while it has records
-//!   for it.
-//! * Topic is missing or forbidden, or a partition has no leader: Its records wait in the spool.
-//!   Other topics and partitions continue, within the quota.
-//! * A leader hangs or is slow: After 2 s without a response, its partitions count as blocked
-//!   because "acknowledgements are late", and metadata is refreshed. If the leader has changed, the
-//!   old connection is closed before anything goes to the new one. Otherwise the batch is retried
-//!   after `acknowledgement.deadline`.
-//! * A batch keeps timing out: Its deadline doubles, until it suffices for a link of 2 kB/s.
-//! * The broker closes the connection at a batch above 16 KiB, three times in a row: The batch is
-//!   split, since a service does that when a request exceeds its limit. A single record becomes a
-//!   dead letter after 6 to 16 such attempts, the largest first, or at once if it exceeds
-//!   `batch.bytes_max`.
-//! * A broker is slow to connect: `connect.timeout` applies to each step of the handshake, and
-//!   doubles after each timeout, up to 30 s.
-//! * The partition count changes: Keyed records that are not yet in a batch use the new count;
-//!   after 10 s if it is lower.
-//! * No broker is reachable, or all answer REBOOTSTRAP_REQUIRED (129): After 1 s the URL's hosts
-//!   are tried again, and every second one more broker.
-//! * An advertised address leads to another broker: The connection is replaced after three
-//!   NOT_LEADER responses that contradict the metadata, and less often if that does not help.
-//! * The leader epoch goes back: The fifth metadata response that says so is accepted.
-//! * An advertised address leads to another cluster: The connection is closed before it gets a
-//!   batch, and `last_failure` says so.
-//! * The URL leads to another cluster ID: It is accepted only while no broker of the old cluster is
-//!   connected, and causes a warning. Unacknowledged records go to the new cluster.
-//! * Broker quota: The connection pauses for the requested time, counted in `throttled_ms`. From
-//!   1 s on, `last_failure` says so.
 
 mod cluster;
 mod obstacle;
@@ -92,7 +54,7 @@ use crate::pipeline::sender::connections::hosts::broker_endpoint;
 use crate::pipeline::sender::connections::load_balancer::LaneState;
 use crate::pipeline::sender::context::{Rejection, SenderContext};
 use crate::pipeline::sender::payload::{BuildError, Payload, UnpackedFrame, window};
-use crate::pipeline::sender::routers::batch::{Encoding, PendingBatch};
+use crate::pipeline::sender::routers::batch::{Encoding, PendingBatch, SendAttempt};
 use crate::pipeline::sender::routers::partitioned::obstacle::{set_failure, set_slow_leader};
 use crate::pipeline::sender::routers::producer::{Idempotence, ProducerIdManager};
 use crate::pipeline::sender::routers::retry;
@@ -196,11 +158,34 @@ struct Departure {
     partition: i32,
     /// The batch's index in its partition.
     batch: usize,
-    /// The lane that has reserved room for the batch, and the token of the attempt.
-    reserved: (LaneId, u64),
+    reserved: SendAttempt,
     unpacked: UnpackedFrames,
     /// The batch's bytes, if they are already built.
     payload: Option<Payload>,
+}
+
+/// A partition that could take a new batch.
+#[derive(Clone, Copy)]
+struct Candidate {
+    /// The index of the partition's leader in `PartitionedRouter::leaders`.
+    leader: usize,
+    partition: i32,
+}
+
+/// How loaded a partition is. The fields are compared in order, and the lowest load is preferred.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Load {
+    unacknowledged_bytes: usize,
+    used_at: u64,
+    partition: i32,
+}
+
+/// The partition whose batch has failed, and the index of that batch in the partition.
+#[derive(Clone, Copy)]
+struct FailedBatch<'a> {
+    topic: &'a Arc<str>,
+    partition: i32,
+    batch: usize,
 }
 
 /// Batches of different partitions of one topic, which are built together.
@@ -289,29 +274,41 @@ impl PartitionedRouter {
                 self.cluster.refresh_at_once();
             }
         }
+
         for (selection, entry, saved) in std::mem::take(&mut cx.backlog.restored) {
             let name = Arc::clone(&selection.queue.topic);
             self.topic(&name).partition(saved.partition).restore(selection, entry, &saved);
             self.checks_origins = true;
         }
+
         let next =
             self.producer.poll(cx.now, &mut cx.pool, |it| self.cluster.may_request_producer_id(it));
         if let Some(at) = next {
             cx.wake_by(at);
         }
+
         if self.cluster.must_bootstrap(cx) {
             self.connect(cx);
         }
+
         let is_stale = cx.watermark_topic.as_ref().is_some_and(|it| it.needs_metadata());
         if self.cluster.is_due(cx, self.needs_metadata || is_stale) {
             self.cluster.handle_requested(cx);
-            // Prefer responsive brokers.
-            let mut lanes: Vec<LaneId> = cx.pool.in_turn().collect();
-            lanes.retain(|lane| cx.pool.connection(*lane).is_some_and(|it| it.is_open));
-            sort::by_key(&mut lanes, |lane| {
-                cx.pool.balancer.oldest_age(cx.now, *lane) >= SILENCE_MAX
-            });
-            lanes.into_iter().any(|lane| self.request_metadata(cx, lane));
+            self.request_metadata_anywhere(cx);
+        }
+    }
+
+    /// Sends a Metadata request on the first open connection that accepts it. Responsive brokers
+    /// are preferred.
+    fn request_metadata_anywhere(&mut self, cx: &mut SenderContext) {
+        let mut lanes: Vec<LaneId> = cx.pool.in_turn().collect();
+        lanes.retain(|lane| cx.pool.connection(*lane).is_some_and(|it| it.is_open));
+        sort::by_key(&mut lanes, |lane| cx.pool.balancer.oldest_age(cx.now, *lane) >= SILENCE_MAX);
+
+        for lane in lanes {
+            if self.request_metadata(cx, lane) {
+                break;
+            }
         }
     }
 
@@ -321,15 +318,16 @@ impl PartitionedRouter {
         let wanted = || self.topics.values().filter(|topic| is_wanted(topic, cx.now));
         let mut names: Vec<&str> = wanted().map(|topic| &*topic.name).collect();
         names.extend(cx.watermark_topic.as_ref().map(|topic| topic.name.as_str()));
+
         let may_create = cx.settings.session.topic_auto_create
             && cx.pool.connection(lane).is_some_and(|connection| connection.is_open);
         let missing =
             wanted().filter(|topic| may_create && topic.has_records && topic.is_missing());
         let missing: Vec<&str> = missing.map(|topic| &*topic.name).collect();
-        cx.pool.cluster(lane).is_some_and(|cluster| {
-            cluster.request_metadata(cx.now, &names, false)
-                && (missing.is_empty() || cluster.request_metadata(cx.now, &missing, true))
-        })
+
+        let Some(cluster) = cx.pool.cluster(lane) else { return false };
+        cluster.request_metadata(cx.now, &names, false)
+            && (missing.is_empty() || cluster.request_metadata(cx.now, &missing, true))
     }
 
     pub(crate) fn handle_metadata(
@@ -349,6 +347,7 @@ impl PartitionedRouter {
                     cx.report_error(lane, &it.name, &reason);
                 }
                 cx.notices.insert(Notice::ClusterChange, format!("{reason}; records now go there"));
+
                 for topic in self.topics.values_mut() {
                     topic.forget();
                 }
@@ -356,6 +355,7 @@ impl PartitionedRouter {
                 self.producer = ProducerIdManager::new(&cx.settings);
             }
         }
+
         for listed in &new.topics {
             let Some(topic) = self.topics.get_mut(listed.name.as_str()) else { continue };
             let was_missing = topic.is_missing();
@@ -366,6 +366,7 @@ impl PartitionedRouter {
             if topic.is_missing() && !was_missing {
                 self.cluster.refresh_at_once();
             }
+
             if let Some((TopicState::Missing(reason) | TopicState::Refused(reason), since)) =
                 &topic.refusal
                 && topic.has_records
@@ -374,6 +375,7 @@ impl PartitionedRouter {
                 cx.report_error(lane, &topic.name, reason);
             }
         }
+
         if let Some(watermarks) = &mut cx.watermark_topic {
             watermarks.handle_metadata(cx.now, &new.topics);
         }
@@ -420,7 +422,8 @@ impl PartitionedRouter {
 }
 
 fn is_wanted(topic: &Topic, now: Moment) -> bool {
-    topic.has_records || topic.used_at != Moment(0) && now.since(topic.used_at) < TOPIC_IDLE_MAX
+    let was_used = topic.used_at != Moment(0);
+    topic.has_records || (was_used && now.since(topic.used_at) < TOPIC_IDLE_MAX)
 }
 
 /// Closes the connection to a former leader once it has left a batch unanswered for too long.
@@ -439,6 +442,7 @@ impl PartitionedRouter {
         if !cx.backlog.is_restored() || !cx.backlog.restored.is_empty() {
             return;
         }
+
         self.find_leaders(cx);
         self.find_yielding(cx);
         if self.previous_leaders != self.leaders {
@@ -447,6 +451,7 @@ impl PartitionedRouter {
                 topic.partitions.activate_all();
             }
         }
+
         // Taken out, so that a topic can be borrowed beside the rest of the router.
         let mut topics = std::mem::take(&mut self.topics);
         if std::mem::take(&mut self.checks_origins) {
@@ -455,19 +460,27 @@ impl PartitionedRouter {
                 self.checks_origins |= topic.has_foreign_numbers();
             }
         }
+
         let mut active: Vec<&mut Topic> = topics.values_mut().filter(|it| it.has_records).collect();
         let needed_metadata = std::mem::take(&mut self.needs_metadata);
         active.retain_mut(|topic| self.prepare(cx, topic));
+
         self.turn = self.turn.wrapping_add(1);
         let first = self.turn.checked_rem(active.len()).unwrap_or(0);
         active.rotate_left(first);
+
         fill_window(cx, &mut active);
         self.refill.observe(cx);
+
         self.built_bytes = 0;
         while !active.is_empty() {
-            active
-                .retain_mut(|topic| self.send_partitions(cx, topic) | self.send_unkeyed(cx, topic));
+            active.retain_mut(|topic| {
+                let sent_keyed = self.send_partitions(cx, topic);
+                let sent_unkeyed = self.send_unkeyed(cx, topic);
+                sent_keyed || sent_unkeyed
+            });
         }
+
         // The sockets are written only after this returns.
         cx.backlog.write_send_logs();
         self.topics = topics;
@@ -481,24 +494,24 @@ impl PartitionedRouter {
     pub(crate) fn requeue_buffered(&mut self, cx: &mut SenderContext) {
         for topic in self.topics.values_mut() {
             let keyed = topic.queue(QueueClass::Keyed);
-            topic
-                .partitions
-                .values_mut()
-                .for_each(|it| it.requeue_buffered(&mut cx.backlog, &keyed));
+            for partition in topic.partitions.values_mut() {
+                partition.requeue_buffered(&mut cx.backlog, &keyed);
+            }
         }
     }
 
     fn find_leaders(&mut self, cx: &mut SenderContext) {
         self.leaders.clear();
-        for view in
-            Vec::from_iter(cx.pool.balancer.lanes().filter(|it| it.state == LaneState::Ready))
-        {
+        let ready =
+            Vec::from_iter(cx.pool.balancer.lanes().filter(|it| it.state == LaneState::Ready));
+        for view in ready {
             let Some(target) = view.target else { continue };
             let responded_at = self.responded_at.get(&view.id).copied().unwrap_or_default();
             let silence =
                 cx.pool.balancer.oldest_age(cx.now, view.id).min(cx.now.since(responded_at));
             let is_silent = view.in_flight_batches > 0
                 && cx.is_due(cx.now.after(SILENCE_MAX.saturating_sub(silence)));
+
             self.leaders.push(Leader {
                 endpoint: target.endpoint,
                 lane: view.id,
@@ -524,14 +537,16 @@ impl PartitionedRouter {
                 .flat_map(|it| it.partitions.values())
                 .any(|it| it.leader == Some(leader.endpoint))
         };
+
         let growth = cx.payloads.window.bytes().div_ceil(window::BYTES_MIN);
         let slow_after = SLOW_AFTER * growth as u32;
         let is_contended = cx.payloads.window.is_full()
             && self.leaders.iter().zip(&ages).any(|(it, age)| *age < slow_after && has_work(it));
+
         let yielded = std::mem::take(&mut self.yielding);
         for (leader, age) in self.leaders.iter_mut().zip(ages).filter(|(_, age)| !age.is_zero()) {
             leader.is_yielding = yielded.contains(&leader.lane)
-                || is_contended && cx.is_due(cx.now.after(slow_after.saturating_sub(age)));
+                || (is_contended && cx.is_due(cx.now.after(slow_after.saturating_sub(age))));
             if leader.is_yielding {
                 self.yielding.insert(leader.lane);
             }
@@ -546,6 +561,7 @@ impl PartitionedRouter {
         if is_denied {
             topic.partitions.activate_all();
         }
+
         // An idle partition has a reachable leader.
         let mut is_led = topic.partitions.has_idle();
         let mut has_slow_leader = false;
@@ -556,16 +572,19 @@ impl PartitionedRouter {
             is_led |= is_reachable;
             has_slow_leader |= is_slow;
             let is_open = is_reachable && !is_denied && leader.is_some_and(|it| !it.is_yielding);
+
             if cx.backlog.needs_slot && partition.can_release_spools() {
                 partition.requeue_all(cx, &keyed);
                 // The spools must be idle for a while before they can be parked.
                 partition.retry_at = partition.retry_at.max(cx.now.after(RETRY.longest));
             }
+
             let is_waiting = !cx.is_due(partition.retry_at);
             partition.is_accepting = is_open && !is_waiting && !partition.is_retrying();
             if !partition.has_records() {
                 return !partition.is_accepting;
             }
+
             if !is_reachable {
                 self.needs_metadata = true;
                 let failure = &mut partition.failure;
@@ -578,6 +597,7 @@ impl PartitionedRouter {
             if is_waiting || !is_open {
                 partition.requeue_buffered(&mut cx.backlog, &keyed);
             }
+
             // Nothing goes to a new leader while batches are in flight on the old connection.
             let old_lane = partition.lane().filter(|it| leader.is_some_and(|new| new.lane != *it));
             if let Some(lane) = old_lane {
@@ -585,6 +605,7 @@ impl PartitionedRouter {
             }
             old_lane.is_some() || !partition.is_idle()
         });
+
         self.needs_metadata |= !is_led || topic.count.is_none();
         match &topic.refusal {
             Some((TopicState::Missing(reason) | TopicState::Refused(reason), _)) => {
@@ -623,6 +644,7 @@ impl PartitionedRouter {
     ) -> Option<(usize, NextBatch)> {
         let is_open = |it: &Leader| Some(it.endpoint) == partition.leader && !it.is_full;
         let leader = self.leaders.iter().position(is_open)?;
+
         // Despite its name, `lane.batches_in_flight_max` limits each Kafka partition, not the
         // connection: a broker recognizes retries of only the last five batches per partition.
         let in_flight_max = cx.settings.fleet.lane_batches_in_flight_max as usize;
@@ -665,6 +687,7 @@ impl PartitionedRouter {
         if in_turn.is_empty() {
             return false;
         }
+
         let mut has_sent = false;
         let together_bytes = together_bytes(cx, topic);
         let mut departures = Departures::default();
@@ -674,6 +697,7 @@ impl PartitionedRouter {
                 cx.wake_by(cx.now);
                 break;
             }
+
             let Some(partition) = topic.partitions.get(index) else { continue };
             let Some((leader, turn)) = self.next_batch_of(cx, topic, partition, QueueClass::Keyed)
             else {
@@ -687,21 +711,25 @@ impl PartitionedRouter {
             if turn == NextBatch::New && may_grow(cx, topic, partition, bytes) {
                 continue;
             }
-            let Some((reserved, _)) = self.reserve(cx, topic, &[(leader, index)], bytes) else {
+
+            let candidate = Candidate { leader, partition: index };
+            let Some((reserved, _)) = self.reserve(cx, topic, &[candidate], bytes) else {
                 self.leaders[leader].is_full = true;
                 continue;
             };
             self.built_bytes += bytes.min(cx.settings.batch.bytes as usize);
             let (batch, unpacked) = match turn {
                 NextBatch::Waiting(batch) => (batch, Vec::new()),
-                NextBatch::New => form_keyed(cx, topic, index, reserved.0),
+                NextBatch::New => form_keyed(cx, topic, index, reserved.lane),
             };
+
             let departure =
                 Departure { partition: index, batch, reserved, unpacked, payload: None };
             if together_bytes == 0 {
                 has_sent |= self.send(cx, topic, departure);
                 continue;
             }
+
             departures.batches.push(departure);
             departures.bytes += bytes.min(cx.settings.batch.bytes as usize);
             if departures.bytes >= together_bytes
@@ -710,6 +738,7 @@ impl PartitionedRouter {
                 has_sent |= self.send_together(cx, topic, std::mem::take(&mut departures));
             }
         }
+
         has_sent |= self.send_together(cx, topic, departures);
         cx.backlog.mailbox().work_queue().add_sender_effort(cx.pool.now().since(start));
         has_sent
@@ -729,6 +758,7 @@ impl PartitionedRouter {
         if batches.len() > 1 && bytes >= TOGETHER_BYTES_MIN {
             build_together(cx, topic, &mut batches);
         }
+
         let idempotence = self.idempotence(topic);
         let mut has_sent = false;
         for departure in batches {
@@ -736,7 +766,7 @@ impl PartitionedRouter {
             if self.idempotence(topic) == idempotence {
                 has_sent |= self.send(cx, topic, departure);
             } else {
-                let (lane, token) = departure.reserved;
+                let SendAttempt { lane, token } = departure.reserved;
                 cx.pool.handle_returned(cx.now, lane, token);
             }
         }
@@ -748,33 +778,22 @@ impl PartitionedRouter {
         let queue = topic.queue(QueueClass::Plain);
         let Some(queued_bytes) = cx.backlog.queued_bytes(&queue) else { return false };
         let Some(mut offer) = cx.backlog.peek(&queue) else { return false };
-        let mut best: VecMap<usize, ((usize, u64), i32)> = VecMap::new();
-        for (count, partition) in topic.partitions.rotated(topic.next_unkeyed).enumerate() {
-            if count >= CANDIDATES_MIN && best.len() == self.leaders.len() {
-                break;
-            }
-            if let Some((leader, NextBatch::New)) =
-                self.next_batch_of(cx, topic, partition, queue.class)
-            {
-                let candidate =
-                    ((partition.unacknowledged_bytes(), partition.used_at), partition.index);
-                let least = best.get_or_insert(leader, candidate);
-                *least = candidate.min(*least);
-            }
-        }
-        let places: Vec<(usize, i32)> =
-            best.into_iter().map(|(leader, it)| (leader, it.1)).collect();
-        if places.is_empty() {
+
+        let candidates = self.unkeyed_candidates(cx, topic);
+        if candidates.is_empty() {
             return false;
         }
         topic.next_unkeyed = topic.next_unkeyed.wrapping_add(1);
+
         let mut bytes = offer.entry.body_bytes as usize;
-        let estimate =
-            bytes.max(if cx.backlog.peek_after(&offer).is_some() { queued_bytes } else { 0 });
-        let Some((reserved, index)) = self.reserve(cx, topic, &places, estimate) else {
+        let has_more = cx.backlog.peek_after(&offer).is_some();
+        let estimate = if has_more { bytes.max(queued_bytes) } else { bytes };
+        let Some((reserved, index)) = self.reserve(cx, topic, &candidates, estimate) else {
             return false;
         };
-        let bytes_max = batch_bytes(cx, topic, reserved.0);
+
+        // Merge the following spool frames into the batch while they fit.
+        let bytes_max = batch_bytes(cx, topic, reserved.lane);
         let mut selection = offer.selection.clone();
         let first_ms = offer.entry.first_ms;
         let mut records = offer.entry.record_count;
@@ -790,44 +809,69 @@ impl PartitionedRouter {
             cx.backlog.advance(&next);
             offer = next;
         }
+
         cx.backlog.acquire(&selection);
         let batch = new_batch(cx, topic, selection, first_ms);
         let batch = topic.partition(index).push(batch);
         let unpacked = Vec::new();
-        self.send(
-            cx,
-            topic,
-            Departure { partition: index, batch, reserved, unpacked, payload: None },
-        )
+        let departure = Departure { partition: index, batch, reserved, unpacked, payload: None };
+        self.send(cx, topic, departure)
     }
 
-    /// Chooses one of the candidate partitions in `places`, and reserves room for a batch of about
-    /// `bytes` on the connection to its leader. Each candidate is a pair: the leader's index in
-    /// `self.leaders`, and the partition index.
-    ///
-    /// Returns the lane, the token that identifies the attempt, and the chosen partition, or `None`
-    /// if no connection has room.
+    /// Returns each leader's least loaded partition that can take a new batch without keys.
+    fn unkeyed_candidates(&self, cx: &SenderContext, topic: &Topic) -> Vec<Candidate> {
+        let mut least_by_leader: VecMap<usize, Load> = VecMap::new();
+        for (count, partition) in topic.partitions.rotated(topic.next_unkeyed).enumerate() {
+            if count >= CANDIDATES_MIN && least_by_leader.len() == self.leaders.len() {
+                break;
+            }
+
+            if let Some((leader, NextBatch::New)) =
+                self.next_batch_of(cx, topic, partition, QueueClass::Plain)
+            {
+                let load = Load {
+                    unacknowledged_bytes: partition.unacknowledged_bytes(),
+                    used_at: partition.used_at,
+                    partition: partition.index,
+                };
+                let least = least_by_leader.get_or_insert(leader, load);
+                *least = load.min(*least);
+            }
+        }
+
+        least_by_leader
+            .into_iter()
+            .map(|(leader, load)| Candidate { leader, partition: load.partition })
+            .collect()
+    }
+
+    /// Chooses one of the `candidates`, and reserves room for a batch of about `bytes` on the
+    /// connection to its leader. Returns the attempt and the chosen partition, or `None` if no
+    /// connection has room.
     fn reserve(
         &self,
         cx: &mut SenderContext,
         topic: &Topic,
-        places: &[(usize, i32)],
+        candidates: &[Candidate],
         bytes: usize,
-    ) -> Option<((LaneId, u64), i32)> {
+    ) -> Option<(SendAttempt, i32)> {
         let bytes = HEADER_BYTES + bytes.min(cx.settings.batch.bytes as usize);
         let info = BatchInfo { topic: &topic.name, partition: 0, bytes, batches_max: usize::MAX };
         let reservation = cx.reservation(bytes);
-        if let [(leader, partition)] = *places {
+        let token = reservation.token;
+
+        if let [Candidate { leader, partition }] = *candidates {
             let lane = self.leaders[leader].lane;
             let info = BatchInfo { partition, ..info };
             let has_room = cx.pool.assign_lane(cx.now, reservation, &info, lane);
-            return has_room.then_some(((lane, reservation.token), partition));
+            return has_room.then_some((SendAttempt { lane, token }, partition));
         }
+
         let (leaders, partitions): (Vec<_>, Vec<_>) =
-            places.iter().map(|(leader, index)| (self.leaders[*leader].endpoint, *index)).unzip();
+            candidates.iter().map(|it| (self.leaders[it.leader].endpoint, it.partition)).unzip();
         let (lane, place) =
             cx.pool.assign_leader(cx.now, reservation, &info, &leaders, &partitions)?;
-        Some(((lane, reservation.token), partitions[place]))
+        Some((SendAttempt { lane, token }, partitions[place]))
     }
 
     /// Encodes a batch, assigns its sequence numbers if it has none, and sends it.
@@ -835,11 +879,13 @@ impl PartitionedRouter {
     /// Returns false, and cancels the reservation, if the batch cannot be sent now.
     fn send(&mut self, cx: &mut SenderContext, topic: &mut Topic, departure: Departure) -> bool {
         let Departure { partition: partition_index, batch: batch_index, .. } = departure;
-        let (lane, token) = departure.reserved;
+        let attempt = departure.reserved;
+        let SendAttempt { lane, token } = attempt;
         let name = Arc::clone(&topic.name);
         let cluster_topic = topic.cluster_topic;
         let state = self.idempotence(topic);
         let partition = topic.partition(partition_index);
+
         let mut payload = if partition.follows_other_spool(batch_index) {
             None
         } else {
@@ -851,14 +897,18 @@ impl PartitionedRouter {
             && !partition.assign(batch_index, producer, cluster_topic, &mut cx.backlog)
         {
             payload = None;
-            partition.lane().is_none().then(|| self.producer.replace(Some(producer.id)));
+            if partition.lane().is_none() {
+                // Nothing is in flight, so the producer ID has run out of epochs.
+                self.producer.replace(Some(producer.id));
+            }
             cx.wake_by(cx.now.after(RETRY.shortest));
         }
         let Some(payload) = payload else {
             cx.pool.handle_returned(cx.now, lane, token);
             return false;
         };
-        partition.set_in_flight(batch_index, lane, token);
+
+        partition.set_in_flight(batch_index, attempt);
         partition.used_at = token + u64::from(u16::MAX);
         let batch = partition.batch(batch_index);
         let info = BatchInfo {
@@ -868,7 +918,8 @@ impl PartitionedRouter {
             batches_max: usize::MAX,
         };
         let sequence = batch.sequence();
-        cx.transmit((lane, token), &mut batch.batch, payload, sequence, info);
+        cx.transmit(attempt, &mut batch.batch, payload, sequence, info);
+
         topic.probe_at = topic.probe_at.map(|_| cx.now.after(DENIED_PAUSE));
         self.in_flight.insert(token, (name, partition_index));
         cx.wake_by(cx.now.after(SILENCE_MAX));
@@ -895,6 +946,7 @@ fn build_together(cx: &mut SenderContext, topic: &mut Topic, departures: &mut [D
         let batch = &topic.partition(departure.partition).batch(departure.batch).batch;
         orders.push(cx.payloads.order(&batch.selection, batch.encoding, &departure.unpacked));
     }
+
     let built = cx.payloads.mergers.build(cx.backlog.mailbox().work_queue(), orders);
     for (departure, batch) in departures.iter_mut().zip(built) {
         departure.payload = batch.map(Payload::Built);
@@ -911,11 +963,12 @@ fn may_grow(cx: &mut SenderContext, topic: &Topic, partition: &Partition, bytes:
     if bytes >= full_bytes || cx.payloads.window.is_full() {
         return false;
     }
+
     if topic.has_unread {
         cx.wake_by(cx.now);
     }
     let is_busy = topic.burst_bytes >= full_bytes / 2;
-    topic.has_unread || is_busy && partition.in_flight() > 0
+    topic.has_unread || (is_busy && partition.in_flight() > 0)
 }
 
 /// Reads keyed records from the spool, decompresses them and queues them at their partitions. The
@@ -930,17 +983,18 @@ fn fill_window(cx: &mut SenderContext, topics: &mut [&mut Topic]) {
         }
     }
     cx.payloads.window.resize(partitions);
+
     let accepts = |topic: &Topic| topic.partitions.values().any(|it| it.is_accepting);
     let is_behind = |it: &Partition| it.is_accepting && it.behind.is_some();
-    let mut reading: Vec<(bool, &mut Topic)> = (topics.iter_mut())
-        .filter(|topic| {
-            cx.backlog.queued_bytes(&topic.queue(QueueClass::Keyed)).is_some() && accepts(topic)
-        })
-        .map(|topic| {
+    let mut reading: Vec<(bool, &mut Topic)> = Vec::new();
+    for topic in topics.iter_mut() {
+        let has_keyed = cx.backlog.queued_bytes(&topic.queue(QueueClass::Keyed)).is_some();
+        if has_keyed && accepts(topic) {
             let may_be_behind = topic.partitions.active().any(is_behind);
-            (may_be_behind, &mut **topic)
-        })
-        .collect();
+            reading.push((may_be_behind, &mut **topic));
+        }
+    }
+
     let mut read_bytes = 0;
     let used_bytes = cx.payloads.window.used_bytes();
     while !reading.is_empty() && !cx.payloads.window.is_full() {
@@ -952,6 +1006,7 @@ fn fill_window(cx: &mut SenderContext, topics: &mut [&mut Topic]) {
             }
             break;
         }
+
         reading.retain_mut(|(may_be_behind, topic)| {
             if cx.payloads.window.is_full() {
                 return true;
@@ -961,6 +1016,7 @@ fn fill_window(cx: &mut SenderContext, topics: &mut [&mut Topic]) {
             bytes.is_some()
         });
     }
+
     for (_, topic) in reading {
         topic.has_unread = true;
     }
@@ -1001,6 +1057,7 @@ fn form_keyed(
     let bytes_max = batch_bytes(cx, topic, lane);
     let queue = topic.queue(QueueClass::Keyed);
     let records_max = u64::from(cx.settings.batch.records_max);
+
     let mut bytes = 0;
     let mut records = 0;
     let mut count = 0;
@@ -1011,9 +1068,11 @@ fn form_keyed(
         count += 1;
         let has_room = bytes <= bytes_max && records <= records_max && count <= RANGES_MAX;
         let previous = previous_end.replace((next.spool, next.records.end));
-        previous
-            .is_none_or(|(spool, end)| has_room && next.spool == spool && next.records.start >= end)
+        // The first run is taken whatever its size.
+        let Some((spool, end)) = previous else { return true };
+        has_room && next.spool == spool && next.records.start >= end
     });
+
     let spool = runs[0].spool;
     let ranges = runs.iter().map(|run| run.records.clone()).collect();
     let unpacked: UnpackedFrames = runs.into_iter().map(|run| run.frame).collect();
@@ -1043,6 +1102,7 @@ fn build(
             Some(payload) => Ok(payload),
             None => cx.payloads.build(&mut cx.backlog, selection, *encoding, &unpacked),
         };
+
         let is_single = selection.ranges.len() == 1;
         let count = match built {
             Ok(payload) => match fit(cx, pending, payload.bytes()) {
@@ -1076,6 +1136,7 @@ fn build(
                 return None;
             }
         };
+
         partition.split(cx, index, count);
         if has_numbers {
             cx.wake_by(cx.now);
@@ -1108,15 +1169,18 @@ fn fit(cx: &mut SenderContext, pending: &PartitionBatch, bytes: usize) -> Fit {
         Some(_) => request_bytes_max,
         None => cx.bytes_max(&selection.queue.topic),
     };
+
     let is_suspect = pending.is_always_cut() && bytes > REQUEST_LIMIT_BYTES_MIN;
     if bytes <= bytes_max && !is_suspect {
         return Fit::Whole;
     }
+
     let halvings = (request_bytes_max / bytes).checked_ilog2();
     let is_hopeless = halvings.is_none_or(|count| pending.cuts >= RECORD_CUTS_MIN + 2 * count);
     if is_suspect && selection.record_count() == 1 && is_hopeless {
         return Fit::Never;
     }
+
     let is_divisible = selection.ranges.len() == 1 && cx.is_divisible(selection);
     let Some(count) = retry::halve(&pending.batch, is_divisible) else { return Fit::Whole };
     // The network may be at fault instead, which must not leave the topic with tiny batches.
@@ -1132,6 +1196,7 @@ fn reject_oversized(cx: &mut SenderContext, partition: &mut Partition, index: us
     if partition.mark_delivered_if_appended(cx, index) {
         return;
     }
+
     partition.clear_sequence(cx, index);
     let rejected = partition.extract(index, |_| true);
     let reasons = vec![NEVER_ANSWERED.to_owned()];
@@ -1152,6 +1217,7 @@ impl PartitionedRouter {
                 partition.handle_failure(batch, true, false);
             }
         }
+
         self.checks_origins = true;
         self.cluster.invalidate();
     }
@@ -1169,6 +1235,7 @@ impl PartitionedRouter {
         let Some(batch) = partition.finish_attempt(token, false) else { return };
         self.responded_at.insert(lane, cx.now);
         self.yielding.remove(&lane);
+
         let pending = partition.batch(batch);
         cx.report_answer(lane, &pending.batch, &answer);
         let is_in_doubt = pending.is_in_doubt();
@@ -1180,12 +1247,15 @@ impl PartitionedRouter {
             failure => {
                 cx.pool.handle_returned(cx.now, lane, token);
                 self.checks_origins = true;
-                return self.handle_failure(cx, lane, (&name, index, batch), failure);
+                let failed = FailedBatch { topic: &name, partition: index, batch };
+                return self.handle_failure(cx, lane, failed, failure);
             }
         };
+
         cx.pool.handle_acknowledged(cx.now, lane, token);
-        self.regressions +=
-            u64::from(partition.handle_acknowledged(cx, (batch, lane), offset, resolution));
+        let is_regression = partition.handle_acknowledged(cx, batch, lane, offset, resolution);
+        self.regressions += u64::from(is_regression);
+
         // Only now is it clear that the client may write, and lacks nothing but idempotence.
         let obstacle = if topic.is_unnumbered {
             Some(SequenceError::Topic.text())
@@ -1195,6 +1265,7 @@ impl PartitionedRouter {
         if !is_numbered && let Some(cause) = obstacle {
             cx.notices.insert(Notice::NoIdempotence, format!("{NO_IDEMPOTENCE}: {cause}"));
         }
+
         self.producer.handle_written(cx.now);
         topic.probe_at = None;
         topic.failure = None;
@@ -1204,22 +1275,25 @@ impl PartitionedRouter {
         &mut self,
         cx: &mut SenderContext,
         lane: LaneId,
-        (name, index, batch): (&Arc<str>, i32, usize),
+        failed: FailedBatch<'_>,
         verdict: Verdict,
     ) {
+        let FailedBatch { topic: name, partition: index, batch } = failed;
         let Some(topic) = self.topics.get_mut(name) else { return };
         let partition = topic.partition(index);
         if let Verdict::Retry(pause, retriable) = verdict {
             let is_moved = retriable.hint == RetryHint::RefreshMetadata;
             partition.handle_failure(batch, retriable.may_be_stored, is_moved);
-            return self.retry(cx, lane, (name, index), pause, &retriable);
+            return self.retry(cx, lane, failed, pause, &retriable);
         }
+
         partition.handle_failure(batch, false, false);
         // A batch is changed or dropped only after it has failed as the only one in flight. A
         // pipelined batch is therefore first retried alone, and gets the same response.
         if !partition.was_alone(batch) || partition.mark_delivered_if_appended(cx, batch) {
             return;
         }
+
         match verdict {
             Verdict::Rewrite(encoding) => {
                 let PendingBatch { sent, encoding: refused, .. } = partition.batch(batch).batch;
@@ -1250,7 +1324,7 @@ impl PartitionedRouter {
                 let rejection = Rejection { partition: index, reasons, is_proven: true };
                 cx.reject(rejected, reason, rejection);
             }
-            Verdict::Renumber(cause) => self.renumber(cx, (name, index, batch), cause),
+            Verdict::Renumber(cause) => self.renumber(cx, failed, cause),
             Verdict::Delivered(_) | Verdict::Unconfirmed | Verdict::Retry(..) => {}
             // Only HTTP servers give these answers.
             Verdict::Partial(_) | Verdict::Regroup(_) | Verdict::Divide(_) => {}
@@ -1258,18 +1332,15 @@ impl PartitionedRouter {
     }
 
     /// Handles the refusal of a batch's producer ID or sequence numbers.
-    fn renumber(
-        &mut self,
-        cx: &mut SenderContext,
-        (name, index, batch): (&Arc<str>, i32, usize),
-        cause: SequenceError,
-    ) {
+    fn renumber(&mut self, cx: &mut SenderContext, failed: FailedBatch<'_>, cause: SequenceError) {
+        let FailedBatch { topic: name, partition: index, batch } = failed;
         let Some(topic) = self.topics.get_mut(name) else { return };
         let partition = topic.partition(index);
         set_failure(&mut partition.failure, cx.now, cause.text());
         if cause == SequenceError::OutOfOrder {
             return partition.handle_out_of_order(cx, batch);
         }
+
         let producer_id = partition.batch(batch).sequence().map(|it| it.producer_id);
         partition.renumber_later(cx);
         match cause {
@@ -1292,19 +1363,20 @@ impl PartitionedRouter {
         &mut self,
         cx: &mut SenderContext,
         lane: LaneId,
-        (name, index): (&Arc<str>, i32),
+        failed: FailedBatch<'_>,
         pause: Duration,
         retriable: &Retriable,
     ) {
-        let Some(topic) = self.topics.get_mut(name) else { return };
+        let Some(topic) = self.topics.get_mut(failed.topic) else { return };
         let keyed = topic.queue(QueueClass::Keyed);
         if retriable.hint == RetryHint::Denied {
             topic.probe_at = Some(cx.now.after(pause));
             set_failure(&mut topic.failure, cx.now, &retriable.reason);
         }
-        let partition = topic.partition(index);
+        let partition = topic.partition(failed.partition);
         set_failure(&mut partition.failure, cx.now, &retriable.reason);
         partition.retry_at = partition.retry_at.max(cx.now.after(pause));
+
         match retriable.hint {
             RetryHint::Backoff | RetryHint::Throttled => {}
             RetryHint::Unknown => self.cluster.invalidate(),
@@ -1312,13 +1384,17 @@ impl PartitionedRouter {
             RetryHint::Denied => {
                 self.cluster.invalidate();
                 // A denial can last for days, and should not keep spools open.
-                partition.can_requeue_all().then(|| partition.requeue_all(cx, &keyed));
+                if partition.can_requeue_all() {
+                    partition.requeue_all(cx, &keyed);
+                }
             }
             RetryHint::RefreshMetadata => {
                 self.cluster.invalidate();
                 let endpoint = cx.pool.connection(lane).map(|it| it.target.endpoint);
-                partition.not_leader_count +=
-                    u32::from(partition.lane().is_none() && partition.leader == endpoint);
+                if partition.lane().is_none() && partition.leader == endpoint {
+                    partition.not_leader_count += 1;
+                }
+
                 let doublings = partition.reconnects.min(NOT_LEADER_DOUBLINGS_MAX);
                 if partition.not_leader_count >= NOT_LEADER_MAX << doublings {
                     partition.reconnects = doublings + 1;
@@ -1329,6 +1405,7 @@ impl PartitionedRouter {
                 }
             }
         }
+
         if let Some(new) = retriable.leader.as_ref().filter(|it| it.epoch > partition.leader_epoch)
         {
             let leader = Some(broker_endpoint(new.id));

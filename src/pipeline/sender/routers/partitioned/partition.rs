@@ -23,37 +23,7 @@
 //! 5. Without sequence numbers nothing keeps a batch from overtaking a refused one, so only one
 //!    batch of keyed records is in flight. Retries are sent alone, as with numbers.
 //!
-//! These cases are exceptions to exactly-once delivery:
-//!
-//! * The broker has expired the producer (`producer.id.expiration.ms`, one day by default, counted
-//!   from the timestamp of its last record): A batch in doubt may be stored twice. A batch in
-//!   flight may overtake earlier records of its keys.
-//! * `max.message.bytes` is lowered below the size of a batch in doubt: The broker can no longer
-//!   acknowledge that batch. Unless it acknowledges a later one that was already sent, the
-//!   partition's batches in doubt may be stored twice.
-//! * The topic is recreated: Batches in doubt are sent again. One may have been in the deleted
-//!   topic, or be stored twice in the new one.
-//! * The topic is recreated with fewer partitions: Keys may be misplaced or reordered.
-//! * A record is too large or invalid, such as one without a key in a compacted topic: It becomes a
-//!   dead letter.
-//! * The spool is full, with `spool.full=drop_oldest`: Records are dropped. Those of a batch in
-//!   flight count as `in_doubt`, since they may be stored, and the rest of that batch may be stored
-//!   twice.
-//!
-//! A retry can also cause duplicates without the broker's producer state or the saved batches:
-//!
-//! * with `idempotence=false`, which `acks=leader` and `acks=none` require;
-//! * if the cluster denies a producer ID (errors 31, 35, 42 and 43) or lacks InitProducerId, or the
-//!   topic's message format is too old (error 43). logdrive warns and continues without
-//!   idempotence. After a denial it asks again every five minutes. After any other error, records
-//!   wait for a producer ID, and the warning names the error;
-//! * if the broker revokes the producer ID (error 47), or a service answers a repeat with error 46
-//!   instead of acknowledging it;
-//! * after power loss on the client's host, or a crash with a failing disk, since the send log is
-//!   not synced;
-//! * after a relay crashes, or loses a producer that waits for it;
-//! * after an unclean leader election. That can also lose acknowledged records; watch
-//!   `acknowledgement_regressions`.
+//! docs/output-errors.md lists the cases in which a record can still be stored twice.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -63,7 +33,7 @@ use crate::pipeline::backoff::RETRY;
 use crate::pipeline::sender::backlog::Backlog;
 use crate::pipeline::sender::backlog::selection::{OWN, Position, Selection};
 use crate::pipeline::sender::context::SenderContext;
-use crate::pipeline::sender::routers::batch::{Encoding, PendingBatch};
+use crate::pipeline::sender::routers::batch::{Encoding, PendingBatch, SendAttempt};
 use crate::pipeline::sender::routers::partitioned::obstacle::Obstacle;
 use crate::pipeline::sender::routers::partitioned::run_queue::{KeyedRun, RunQueue};
 use crate::pipeline::sender::routers::producer::{Idempotence, Sequence};
@@ -116,9 +86,8 @@ enum Division {
 pub(super) struct PartitionBatch {
     pub(super) batch: PendingBatch,
     numbers: Option<SavedSequence>,
-    /// The connection on which the batch is in flight, and the unique ID of that send attempt.
-    /// `None` if the batch is not in flight.
-    flight: Option<(LaneId, u64)>,
+    /// The attempt that is in flight, if any.
+    flight: Option<SendAttempt>,
     /// Set if the broker may have appended an attempt of this batch without acknowledging it.
     ///
     /// The value is the sequence number that follows the last record of that attempt. If the batch
@@ -199,6 +168,7 @@ impl PartitionBatch {
         let Some(numbers) = &mut self.numbers else { return };
         let Sequence { producer_id, epoch, next } = numbers.sequence;
         let (rewrite, time_ms) = self.batch.encoding.to_stored();
+
         let saved = SavedBatch {
             records: self.batch.selection.ranges.clone(),
             partition,
@@ -212,6 +182,7 @@ impl PartitionBatch {
             evidence: numbers.evidence,
             outcome: None,
         };
+
         let reader = backlog.reader(self.batch.selection.spool);
         numbers.entry = reader.map(|reader| reader.save_batch(numbers.entry, &saved));
     }
@@ -324,15 +295,14 @@ impl Partition {
 
     /// Returns the lane on which the partition has batches in flight, if any.
     pub(super) fn lane(&self) -> Option<LaneId> {
-        self.batches.iter().find_map(|it| Some(it.flight?.0))
+        self.batches.iter().find_map(|it| Some(it.flight?.lane))
     }
 
     /// Whether the partition has a batch that waits to be sent, or is resending a batch that has
     /// sequence numbers. It takes no new keyed records meanwhile.
     pub(super) fn is_retrying(&self) -> bool {
-        self.batches
-            .iter()
-            .any(|it| it.flight.is_none() || it.batch.attempts > 1 && it.numbers.is_some())
+        let is_resent = |it: &PartitionBatch| it.batch.attempts > 1 && it.numbers.is_some();
+        self.batches.iter().any(|it| it.flight.is_none() || is_resent(it))
     }
 
     pub(super) fn in_flight(&self) -> usize {
@@ -364,6 +334,7 @@ impl Partition {
         let next_batch = index.map_or(NextBatch::New, NextBatch::Waiting);
         let has_numbers = index.is_some_and(|index| self.batches[index].numbers.is_some());
         let earlier = index.unwrap_or(self.batches.len());
+
         let may_send = match (self.lane(), state) {
             (None, Idempotence::Pending) => has_numbers,
             (None, _) => true,
@@ -396,6 +367,7 @@ impl Partition {
             }
             (Some(_), Idempotence::Pending) => false,
         };
+
         (may_send && now >= self.retry_at).then_some(next_batch)
     }
 
@@ -431,11 +403,13 @@ impl Partition {
             Some(next) => next.next_epoch().filter(|_| self.lane().is_none()),
         };
         let Some(sequence) = sequence else { return false };
+
         if sequence.next == 0 {
             self.known = None;
         }
         self.next = sequence.after(count);
         self.has_gap = false;
+
         let earlier = self.batches.range(..index).map(|it| it.batch.selection.record_count());
         let offset_min = self.next_offset.saturating_add(earlier.map(i64::from).sum());
         let evidence = Evidence::Inconclusive;
@@ -445,8 +419,8 @@ impl Partition {
         true
     }
 
-    pub(super) fn set_in_flight(&mut self, index: usize, lane: LaneId, token: u64) {
-        self.batches[index].flight = Some((lane, token));
+    pub(super) fn set_in_flight(&mut self, index: usize, attempt: SendAttempt) {
+        self.batches[index].flight = Some(attempt);
         self.batches[index].was_not_leader = false;
     }
 
@@ -463,15 +437,8 @@ impl Partition {
             ..
         } = *saved;
         let sequence = Sequence { producer_id, epoch, next: base_sequence };
-        let is_same = |it: &PartitionBatch| it.has_producer_of(sequence);
-        let is_earlier =
-            |it: &PartitionBatch| is_same(it) && it.end_sequence() <= Some(base_sequence);
-        let is_newer = |it: &PartitionBatch| {
-            it.batch.attempts == 0 && it.batch.selection.position() > selection.position()
-        };
-        let index = (self.batches.iter().rposition(is_earlier).map(|index| index + 1))
-            .or_else(|| self.batches.iter().position(is_same))
-            .or_else(|| self.batches.iter().position(is_newer).filter(|_| self.lane().is_none()));
+        let index = self.place_of_restored(sequence, &selection);
+
         let encoding = Encoding::from_stored(saved.rewrite, saved.time_ms);
         let mut batch =
             PartitionBatch::new(PendingBatch { encoding, ..PendingBatch::new(selection) });
@@ -486,7 +453,29 @@ impl Partition {
         if evidence == Evidence::SplitPart {
             batch.division = Division::Part(None);
         }
-        self.batches.insert(index.unwrap_or(self.batches.len()), batch);
+        self.batches.insert(index, batch);
+    }
+
+    /// Returns the index for a restored batch: among the batches of its producer in order of
+    /// sequence, or otherwise before the unsent batches with newer records.
+    fn place_of_restored(&self, sequence: Sequence, selection: &Selection) -> usize {
+        let is_same = |it: &PartitionBatch| it.has_producer_of(sequence);
+        let is_earlier =
+            |it: &PartitionBatch| is_same(it) && it.end_sequence() <= Some(sequence.next);
+        if let Some(earlier) = self.batches.iter().rposition(is_earlier) {
+            return earlier + 1;
+        }
+        if let Some(later) = self.batches.iter().position(is_same) {
+            return later;
+        }
+
+        let is_newer = |it: &PartitionBatch| {
+            it.batch.attempts == 0 && it.batch.selection.position() > selection.position()
+        };
+        match self.batches.iter().position(is_newer) {
+            Some(newer) if self.lane().is_none() => newer,
+            Some(_) | None => self.batches.len(),
+        }
     }
 
     /// Whether any batch has sequence numbers that are invalid for the current cluster and topic,
@@ -513,7 +502,8 @@ impl Partition {
     /// Marks the attempt with `token` as no longer in flight, and returns the index of its batch.
     /// `was_cut` means that the peer has closed the connection instead of responding.
     pub(super) fn finish_attempt(&mut self, token: u64, was_cut: bool) -> Option<usize> {
-        let index = self.batches.iter().position(|it| it.flight.is_some_and(|it| it.1 == token))?;
+        let has_token = |it: &PartitionBatch| it.flight.is_some_and(|flight| flight.token == token);
+        let index = self.batches.iter().position(has_token)?;
         let batch = &mut self.batches[index];
         batch.flight = None;
         batch.cuts = if was_cut { batch.cuts.saturating_add(1) } else { 0 };
@@ -537,9 +527,11 @@ impl Partition {
         is_not_leader: bool,
     ) {
         let batch = &mut self.batches[index];
-        batch.in_doubt_end =
-            if may_be_appended { batch.end_sequence() } else { batch.in_doubt_end };
+        if may_be_appended {
+            batch.in_doubt_end = batch.end_sequence();
+        }
         batch.was_not_leader = is_not_leader;
+
         self.known = None;
         if may_be_appended || is_not_leader {
             self.forget_out_of_order();
@@ -554,11 +546,13 @@ impl Partition {
     pub(super) fn handle_acknowledged(
         &mut self,
         cx: &mut SenderContext,
-        (index, lane): (usize, LaneId),
+        index: usize,
+        lane: LaneId,
         offset: Option<i64>,
         resolution: Resolution,
     ) -> bool {
         let Some(acknowledged) = self.batches.remove(index) else { return false };
+
         let is_regression = acknowledged.batch.attempts == 1
             && !acknowledged.is_in_doubt()
             && offset.is_some_and(|offset| offset < self.next_offset);
@@ -566,6 +560,7 @@ impl Partition {
             let end = offset.saturating_add(acknowledged.batch.selection.record_count().into());
             self.next_offset = if is_regression { end } else { end.max(self.next_offset) };
         }
+
         let is_own = self.next.is_some_and(|next| acknowledged.has_producer_of(next));
         let is_recent =
             cx.pool.wall_ms().saturating_sub(acknowledged.batch.sent.max_ms) < RECORD_AGE_MS_MAX;
@@ -573,6 +568,7 @@ impl Partition {
         self.failure = None;
         self.not_leader_count = 0;
         self.reconnects = 0;
+
         if let Some(numbers) = acknowledged.numbers {
             let is_contiguous = offset.is_none_or(|offset| offset >= numbers.offset_min);
             self.infer_earlier_appended(cx, index, numbers.sequence, is_contiguous);
@@ -604,6 +600,7 @@ impl Partition {
             is_proven &=
                 it.evidence().is_some_and(|it| it != Evidence::Overtaken) && !it.was_not_leader;
         }
+
         let mut proven = 0;
         for earlier in self.batches.range_mut(..count).filter(|it| it.has_producer_of(acknowledged))
         {
@@ -642,11 +639,17 @@ impl Partition {
         if batch.evidence() == Some(Evidence::Appended) {
             return self.mark_first_delivered(cx, index + 1);
         }
-        let is_covered = |it: &&mut PartitionBatch| {
-            it.has_producer_of(sequence) && it.end_sequence() <= Some(in_doubt_end)
-        };
-        let covered = self.batches.range_mut(index..).take_while(is_covered);
-        let next = index + covered.map(|it| it.is_out_of_order = true).count();
+
+        // The attempt in doubt may have had the records of several batches, which were split since.
+        let mut next = index;
+        for covered in self.batches.range_mut(index..) {
+            if !covered.has_producer_of(sequence) || covered.end_sequence() > Some(in_doubt_end) {
+                break;
+            }
+            covered.is_out_of_order = true;
+            next += 1;
+        }
+
         if self.rejoin(cx, next.max(index + 1) - 1) {
             return;
         }
@@ -675,6 +678,7 @@ impl Partition {
         if !matches!(self.batches[last].division, Division::Part(_)) || is_continued(last) {
             return false;
         }
+
         let first = last - (0..last).rev().take_while(|index| is_continued(*index)).count();
         let entries = Vec::from_iter(self.batches.range(first..=last).map(|it| it.numbers?.entry));
         let others = Vec::from_iter(self.batches.drain(first + 1..=last));
@@ -682,6 +686,7 @@ impl Partition {
         for part in others {
             whole.batch.selection.ranges.extend(part.batch.selection.ranges);
         }
+
         if let Some(numbers) = &mut whole.numbers {
             numbers.entry = None;
             if numbers.evidence == Evidence::SplitPart {
@@ -691,6 +696,7 @@ impl Partition {
         whole.in_doubt_end = whole.end_sequence();
         whole.is_out_of_order = false;
         whole.division = Division::Rejoined;
+
         // Recovery prefers a batch to its parts, so it is saved before they are erased.
         whole.save(self.index, &mut cx.backlog);
         for entry in entries {
@@ -708,7 +714,9 @@ impl Partition {
         index: usize,
     ) -> bool {
         let is_appended = self.batches[index].evidence() == Some(Evidence::Appended);
-        self.mark_first_delivered(cx, if is_appended { index + 1 } else { 0 });
+        if is_appended {
+            self.mark_first_delivered(cx, index + 1);
+        }
         is_appended
     }
 
@@ -720,6 +728,7 @@ impl Partition {
     pub(super) fn abandon_sequences(&mut self, cx: &mut SenderContext) {
         let Some(sequence) = self.batches.iter().find_map(PartitionBatch::sequence) else { return };
         self.has_gap |= self.next.is_some_and(|next| next.has_same_producer(sequence));
+
         // Newest first, so that the saved batches are always the oldest.
         for it in self.batches.iter_mut().rev().filter(|it| it.has_producer_of(sequence)) {
             let entry = it.numbers.take().and_then(|numbers| numbers.entry);
@@ -749,6 +758,7 @@ impl Partition {
         if !whole.is_in_doubt() || never_arrives {
             self.clear_sequence(cx, index);
         }
+
         let head = &mut self.batches[index];
         head.division = match (head.division, head.sequence()) {
             (_, None) => Division::None,
@@ -756,6 +766,7 @@ impl Partition {
             (Division::Part(first), Some(_)) => Division::Part(first),
             (Division::Rejoined | Division::Final, Some(_)) => Division::Final,
         };
+
         // Each part gets one attempt before it is split again.
         head.cuts = head.cuts.min(CUTS_MAX - 1);
         let mut tail = PartitionBatch {
@@ -764,6 +775,7 @@ impl Partition {
             division: head.division,
             ..PartitionBatch::new(head.batch.split_off(count))
         };
+
         if let Some(numbers) = &mut head.numbers {
             let whole = numbers.entry.take();
             if numbers.evidence == Evidence::Inconclusive {
@@ -817,6 +829,7 @@ impl Partition {
         while self.batches.iter().any(|it| it.numbers.is_some()) {
             self.abandon_sequences(cx);
         }
+
         for PartitionBatch { batch, .. } in std::mem::take(&mut self.batches) {
             match batch.selection.queue.class {
                 QueueClass::Keyed => self.leave_behind(&mut cx.backlog, &batch.selection),
@@ -830,10 +843,8 @@ impl Partition {
     /// stay in the spool, and are read again when the partition can take them.
     pub(super) fn requeue_buffered(&mut self, backlog: &mut Backlog, keyed: &QueueKey) {
         for KeyedRun { spool, records, .. } in self.queued.take_while(|_| true) {
-            self.leave_behind(
-                backlog,
-                &Selection { spool, queue: keyed.clone(), ranges: vec![records] },
-            );
+            let selection = Selection { spool, queue: keyed.clone(), ranges: vec![records] };
+            self.leave_behind(backlog, &selection);
         }
     }
 
@@ -870,7 +881,7 @@ mod tests {
                 let selection = Selection { spool, queue: queue.clone(), ranges: vec![records] };
                 partition.push(PendingBatch::new(selection));
             }
-            partition.set_in_flight(0, lane, 1);
+            partition.set_in_flight(0, SendAttempt { lane, token: 1 });
             let next_batch =
                 partition.next_to_send(Moment(0), lane, Idempotence::Disabled, 5, queue.class);
             assert_eq!(next_batch == Some(NextBatch::Waiting(1)), expected);

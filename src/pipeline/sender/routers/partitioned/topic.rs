@@ -153,6 +153,7 @@ impl Topic {
         new: &session::Topic,
     ) -> bool {
         let is_recreated = self.id.zip(new.id).is_some_and(|(known, new)| known != new);
+        // A lagging broker may still report the deleted topic. That is ignored once.
         if is_recreated && self.previous_id.take_if(|id| Some(*id) == new.id).is_some() {
             return false;
         }
@@ -160,6 +161,7 @@ impl Topic {
             self.previous_id = self.id;
             self.forget();
         }
+
         self.id = new.id.or(self.id);
         self.cluster_topic = ClusterTopicId::new(cluster, self.id.as_ref());
         self.refusal = match (&new.state, self.refusal.take()) {
@@ -167,6 +169,7 @@ impl Topic {
             (state, Some((before, since))) if *state == before => Some((before, since)),
             (state, _) => Some((state.clone(), cx.now)),
         };
+
         let Some(count) = NonZeroU32::new(new.partitions.len() as u32) else {
             for it in self.partitions.values_mut() {
                 it.set_leader(None, it.leader_epoch);
@@ -183,6 +186,7 @@ impl Topic {
                 partition.set_leader(listed.leader.map(broker_endpoint), listed.leader_epoch);
             }
         }
+
         if new.state == TopicState::Open {
             self.update_count(cx, count);
         }
@@ -196,9 +200,8 @@ impl Topic {
         let keyed = self.queue(QueueClass::Keyed);
         let mut is_changed = false;
         let mut is_certain = true;
-        for partition in
-            self.partitions.values_mut().filter(|it| it.index >= count.get().cast_signed())
-        {
+        let extra = self.partitions.values_mut().filter(|it| it.index >= count.get().cast_signed());
+        for partition in extra {
             partition.set_leader(None, -1);
             let since = *partition.absent_since.get_or_insert(cx.now);
             let is_gone = cx.now.since(since) >= GONE_AFTER && partition.lane().is_none();
@@ -208,6 +211,7 @@ impl Topic {
             }
             is_certain &= is_gone;
         }
+
         if self.count != Some(count) && (is_certain || self.count < Some(count)) {
             self.count = Some(count);
             is_changed = true;
@@ -246,6 +250,7 @@ impl Topic {
                 is_changed = true;
             }
         }
+
         if is_changed {
             self.redistribute(cx);
         }
@@ -277,14 +282,18 @@ impl Topic {
     ) -> Option<usize> {
         let keyed = self.queue(QueueClass::Keyed);
         let count = self.count?;
+
         let first_catches_up = !self.was_catching_up;
         for is_catching_up in [first_catches_up, !first_catches_up] {
-            let offer = if is_catching_up {
-                may_be_behind.then(|| self.peek_behind(cx, &keyed)).flatten()
-            } else {
+            let offer = if !is_catching_up {
                 cx.backlog.peek(&keyed)
+            } else if may_be_behind {
+                self.peek_behind(cx, &keyed)
+            } else {
+                None
             };
             let Some(offer) = offer else { continue };
+
             self.was_catching_up = is_catching_up;
             if std::mem::take(&mut self.is_burst_over) {
                 self.burst_bytes = 0;
@@ -299,13 +308,13 @@ impl Topic {
     /// keys.
     fn peek_behind(&mut self, cx: &mut SenderContext, keyed: &QueueKey) -> Option<Offer> {
         let accepting = self.partitions.values().filter(|it| it.is_accepting);
-        let offer =
-            cx.backlog.peek_passed(keyed, accepting.filter_map(|it| it.behind).min()?).ok()?;
+        let oldest = accepting.filter_map(|it| it.behind).min()?;
+        let offer = cx.backlog.peek_passed(keyed, oldest).ok()?;
+
         if offer.is_none() {
-            self.partitions
-                .values_mut()
-                .filter(|it| it.is_accepting)
-                .for_each(|it| it.behind = None);
+            for partition in self.partitions.values_mut().filter(|it| it.is_accepting) {
+                partition.behind = None;
+            }
         }
         offer
     }
@@ -321,6 +330,7 @@ impl Topic {
         let spool = selection.spool;
         let end = (selection.spool, entry.records().end);
         let frame = cx.backlog.load(selection, &selection.ranges[0]).ok()?;
+
         // A frame for any partition is in this queue only if it may hold keys.
         let mark = frame.as_ref().map(|it| it.partition());
         let mark = mark.map(|mark| if mark == ANY { MIXED_KEYS } else { mark });
@@ -334,6 +344,7 @@ impl Topic {
             }
         }
         self.burst_bytes = self.burst_bytes.saturating_add(frame_bytes);
+
         let runs = match (&unpacked, mark) {
             (Some(frame), _) => runs_by_key(frame, &selection.ranges, count),
             (None, Some(mark)) if mark != MIXED_KEYS => {
@@ -349,13 +360,16 @@ impl Topic {
                 Vec::new()
             }
         };
+
         let unpacked =
             unpacked.map(|it| it.into_window(&mut cx.payloads.window, runs.len() * RUN_BYTES));
         let mut taken = selection.with(Vec::with_capacity(runs.len()));
         for (index, records) in runs {
             let partition = self.partition(index);
-            let is_its_turn =
-                partition.behind.map_or(!is_catching_up, |it| is_catching_up && it < end);
+            let is_its_turn = match partition.behind {
+                Some(behind) => is_catching_up && behind < end,
+                None => !is_catching_up,
+            };
             if partition.is_accepting && is_its_turn {
                 let share = (records.end - records.start) * frame_bytes as u64;
                 let bytes = (share / u64::from(entry.record_count)) as usize;
@@ -366,6 +380,7 @@ impl Topic {
             }
         }
         cx.backlog.acquire(&taken);
+
         if is_catching_up {
             let served = self.partitions.values_mut().filter(|it| it.is_accepting);
             for it in served {
@@ -402,6 +417,7 @@ fn runs_by_key(
     let mut runs: Vec<(i32, Range<u64>)> = Vec::new();
     // Records without a key stay together, in a partition that changes with the frame.
     let frame_key = frame.records.start.to_le_bytes();
+
     for records in ranges {
         let mut start = records.start;
         let mut current = 0;

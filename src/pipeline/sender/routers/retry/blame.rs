@@ -4,21 +4,10 @@
 //! one rule of blame: a record is dropped once it has failed alone several times while the server
 //! accepted others.
 //!
-//! For the HTTP outputs, a record that fails alone is dropped after two more failures with 400 or
-//! 422, and after eight with other errors. While errors go away on retry, the server is the
-//! suspect: requests are retried unchanged, and only 400 and 422 count against a record, eight
-//! times. After an OTLP rejection, requests carry one batch, plus one for every 16 accepted.
-//!
-//! Some errors do not tell whether the server or a record is at fault: 400, 403, 422, a 5xx other
-//! than 503, a lost connection, and an unknown error for an Elasticsearch document. logdrive then
-//! sends smaller and smaller requests to find out.
-//!
-//! * If one record keeps failing alone while the server accepts others of its topic, that record is
-//!   dropped.
-//! * If the errors go away on retry, the server is at fault. Requests are then retried unchanged,
-//!   with exponential backoff.
-//! * If no other records follow, there is no proof either way. The record waits, and delays
-//!   `flush`. `logdrive ship` prints the server's reason, and waits until `--deadline` or a signal.
+//! A [`Rule`] has the numbers for each kind of error. While errors go away on retry, the server is
+//! the suspect: requests are retried unchanged, and only [`INVALID`] counts against a record, as
+//! often as [`ERROR`] otherwise would. If no other records follow, there is no proof either way,
+//! and the record waits.
 
 use std::time::Duration;
 
@@ -82,9 +71,10 @@ impl Suspicion {
     pub(super) fn strike(&mut self, rule: Rule, seen: &Observations) -> bool {
         let since = *self.since.get_or_insert(seen.latest);
         let accepts_others = seen.accepted > since && !seen.is_paused;
-        if !accepts_others || seen.is_erratic && rule == ERROR {
+        if !accepts_others || (seen.is_erratic && rule == ERROR) {
             return false;
         }
+
         self.strikes += 1;
         if seen.is_erratic || rule == UNCLASSIFIED {
             // A stray success during an outage proves little, so each strike needs another.
@@ -108,6 +98,7 @@ pub(super) fn search(
     // Smaller requests only add load while errors go away on retry.
     let is_noise = seen.is_erratic && rule == ERROR;
     let plain_retries = if is_noise { rule.strikes } else { rule.plain_retries };
+
     suspicion.failures += 1;
     if inputs.request_batches > 1 {
         if suspicion.failures <= plain_retries {
@@ -116,6 +107,7 @@ pub(super) fn search(
         suspicion.since = Some(seen.latest);
         return Verdict::Regroup(inputs.request_batches.div_ceil(rule.parts as usize));
     }
+
     suspicion.own_failures += 1;
     if cuts.is_empty() {
         return blame(batch, rule, error, inputs);
@@ -123,6 +115,7 @@ pub(super) fn search(
     if suspicion.own_failures <= plain_retries {
         return retry_unchanged(batch, error, inputs);
     }
+
     // The parts test the server for each other.
     batch.retry = Default::default();
     batch.retry.suspicion = Suspicion { since: Some(seen.latest), ..Suspicion::default() };
@@ -135,11 +128,13 @@ fn blame(batch: &mut PendingBatch, rule: Rule, error: Retriable, inputs: &RetryI
     let strikes = suspicion.strikes;
     let is_first = !suspicion.is_isolated;
     suspicion.is_isolated = true;
+
     if is_first {
         suspicion.since.get_or_insert(inputs.seen.latest);
     } else if suspicion.strike(rule, &inputs.seen) {
         return reject_all(batch, DropReason::Rejected, &error.reason);
     }
+
     if rule == INVALID && (is_first || suspicion.strikes > strikes) {
         return Verdict::Retry(Duration::ZERO, error);
     }

@@ -161,6 +161,7 @@ impl Breaker {
                 _ => Reach::Near,
             };
         }
+
         let awaits_oldest = is_ordered && self.is_unavailable && failures < OLDEST_PROBES_MAX;
         if awaits_oldest || !failures.is_multiple_of(2) {
             return Reach::Oldest;
@@ -377,16 +378,17 @@ impl Breakers {
             }
         };
         let delay = delay.min(RETRY_AFTER_MAX);
+
         let takes_others = self.is_in_use(now, server);
         let breaker = self.touch(now, queue, server);
         // A blocked queue must not keep the whole server paused, whatever its status.
-        if (takes_others || breaker.failures > 1)
-            && let Some(probe_at) = &mut breaker.probe_at
-        {
+        let pauses_queue_only = takes_others || breaker.failures > 1;
+        if pauses_queue_only && let Some(probe_at) = &mut breaker.probe_at {
             *probe_at = now.after(delay).max(*probe_at);
             breaker.retry_after = now.after(delay);
             return delay;
         }
+
         let until = self.throttled.get_or_insert(server, now);
         let added = now.after(delay).since(*until);
         *until = until.after(added);
@@ -400,10 +402,12 @@ impl Breakers {
         {
             start.accepted_batches = start.accepted_batches.saturating_add(1);
         }
+
         let breaker = self.touch(now, queue, attempt.server);
         breaker.accepted = breaker.accepted.max(attempt.number);
         breaker.accepted_at = Some(now);
         breaker.rejected = 0;
+
         if !breaker.is_unretriable || attempt.number > breaker.failed_after {
             breaker.failures = 0;
             breaker.probe_at = None;
@@ -422,9 +426,12 @@ impl Breakers {
         let breaker = self.touch(now, queue, attempt.server);
         let is_first_refusal = kind == FailureKind::Unretriable && !breaker.is_unretriable;
         breaker.is_unretriable |= is_first_refusal;
-        if breaker.failures > 0 && attempt.number <= breaker.failed_after && !is_first_refusal {
+        let was_in_flight_at_failure =
+            breaker.failures > 0 && attempt.number <= breaker.failed_after;
+        if was_in_flight_at_failure && !is_first_refusal {
             return;
         }
+
         // The failures of an outage before it are no evidence of a run of invalid records.
         let failures = if is_first_refusal { 1 } else { breaker.failures.saturating_add(1) };
         let pause = match kind {
@@ -451,7 +458,7 @@ impl Breakers {
                 Some(limits.half_jitter(earlier, &mut self.random))
             }
             FailureKind::Unretriable
-                if failures == 1 || self.is_ordered && is_far_sample(failures) =>
+                if failures == 1 || (self.is_ordered && is_far_sample(failures)) =>
             {
                 Some(Duration::ZERO)
             }
@@ -459,6 +466,7 @@ impl Breakers {
                 Some(self.backoff.half_jitter(failures - 1, &mut self.random))
             }
         };
+
         self.may_be_paused |= pause.is_some();
         let attempts = self.attempts;
         let breaker = self.touch(now, queue, attempt.server);
@@ -482,13 +490,9 @@ impl Breakers {
     ) -> Vec<Probe> {
         self.throttled.retain(|_, until| *until > now);
         if now.since(self.swept_at) >= IDLE_MAX {
-            self.swept_at = now;
-            self.breakers.retain(|_, all| {
-                all.retain(|_, breaker| now.since(breaker.used_at) < IDLE_MAX);
-                !all.is_empty()
-            });
-            self.slow_starts.retain(|queue, _| self.breakers.contains_key(queue));
+            self.remove_idle(now);
         }
+
         let mut due = Vec::new();
         if !std::mem::take(&mut self.may_be_paused) {
             return due;
@@ -497,6 +501,7 @@ impl Breakers {
             for (server, breaker) in all.iter_mut() {
                 let Some(at) = breaker.probe_at else { continue };
                 self.may_be_paused = true;
+
                 breaker.probe.take_if(|token| !is_in_flight(*token));
                 if at <= now && breaker.probe.is_none() && !self.throttled.contains_key(server) {
                     let server = *server;
@@ -507,6 +512,15 @@ impl Breakers {
             }
         }
         due
+    }
+
+    fn remove_idle(&mut self, now: Moment) {
+        self.swept_at = now;
+        self.breakers.retain(|_, all| {
+            all.retain(|_, breaker| now.since(breaker.used_at) < IDLE_MAX);
+            !all.is_empty()
+        });
+        self.slow_starts.retain(|queue, _| self.breakers.contains_key(queue));
     }
 
     /// Makes each paused queue's next probe due, as far as its `Retry-After` allows. A probe whose

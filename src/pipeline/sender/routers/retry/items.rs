@@ -20,6 +20,7 @@ pub(super) fn observe(
     if has_stored(batch, errors) {
         return Observation::Accepted;
     }
+
     let faults = errors.iter().map(|error| fault_of(error, batch, errors, inputs));
     match (faults.clone().min(), faults.max()) {
         (Some(ItemFault::Mapping), _) if batch.encoding.flattens => {
@@ -43,23 +44,27 @@ pub(super) fn decide(
         return Verdict::Delivered(None);
     };
     let worst_fault = fault(worst);
+
     let mut stored = Vec::new();
     let mut conflicting = VecMap::new();
     let mut failed = VecMap::new();
     let mut remaining = errors.iter().peekable();
     for (index, record) in (0..).zip(batch.selection.records()) {
         let own = remaining.next_if(|error| error.index == index);
-        let Some(error) = (if inputs.is_divisible { own } else { Some(worst) }) else {
+        let error = if inputs.is_divisible { own } else { Some(worst) };
+        let Some(error) = error else {
             stored.push(record);
             continue;
         };
         let group = if fault(error) == ItemFault::Mapping { &mut conflicting } else { &mut failed };
         group.insert(record, error.reason.clone());
     }
+
     if has_stored(batch, errors) {
         batch.retry.first_failed_after = Some(0);
         batch.retry.suspicion = batch.retry.suspicion.beside_stored();
     }
+
     let mut parts = Vec::new();
     if !stored.is_empty() {
         parts.push((stored, Verdict::Delivered(None)));
@@ -71,10 +76,12 @@ pub(super) fn decide(
     if failed.is_empty() {
         return Verdict::Divide(parts);
     }
+
     let records = failed.keys().copied().collect();
     let error = retriable(worst_fault, &worst.reason);
-    if worst_fault == ItemFault::Unknown && batch.retry.suspicion.strike(blame::ERROR, &inputs.seen)
-    {
+    let is_at_fault = worst_fault == ItemFault::Unknown
+        && batch.retry.suspicion.strike(blame::ERROR, &inputs.seen);
+    if is_at_fault {
         parts.push((records, Verdict::Reject(DropReason::Rejected, failed)));
     } else if parts.is_empty() {
         return Verdict::Retry(inputs.back_off_if_outlier(&mut batch.retry), error);
@@ -101,6 +108,7 @@ fn fault_of(
         && !has_stored(batch, errors)
         && inputs.seen.rejected + errors.len() > REJECTED_IN_A_ROW_MAX
         && !batch.retry.is_outlier(&inputs.seen);
+
     match error.fault {
         ItemFault::Mapping if fits_none => ItemFault::Unknown,
         ItemFault::FieldLimit if is_flattened => ItemFault::Unknown,

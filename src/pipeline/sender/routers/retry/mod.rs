@@ -184,10 +184,11 @@ pub(crate) fn observe(batch: &PendingBatch, answer: &Answer, inputs: &RetryInput
             }
         },
     };
+
     // A batch that is known to be special says nothing about the rest of its queue.
     let Observation::Failed(kind) = observation else { return observation };
-    let is_special = state.is_outlier(&inputs.seen)
-        || kind == FailureKind::Suspect && state.suspicion.is_isolated;
+    let is_isolated = kind == FailureKind::Suspect && state.suspicion.is_isolated;
+    let is_special = state.is_outlier(&inputs.seen) || is_isolated;
     if is_special && !inputs.seen.is_paused { Observation::Nothing } else { observation }
 }
 
@@ -196,6 +197,7 @@ pub(crate) fn decide(batch: &mut PendingBatch, answer: Answer, inputs: &RetryInp
     if matches!(answer, Answer::Retriable(_) | Answer::Rejected(_) | Answer::Itemized(_)) {
         batch.retry.first_failed_after.get_or_insert(inputs.seen.latest);
     }
+
     match answer {
         Answer::Delivered(offset) => Verdict::Delivered(offset),
         Answer::Written => Verdict::Unconfirmed,
@@ -232,6 +234,7 @@ fn after_error(batch: &mut PendingBatch, retriable: Retriable, inputs: &RetryInp
     {
         return bisect(batch, false, DropReason::Rejected, &retriable.reason);
     }
+
     let pause = match retriable.hint {
         _ if inputs.breaker_backoff.is_some() => inputs.back_off_if_outlier(state),
         RetryHint::Backoff | RetryHint::RefreshMetadata | RetryHint::Reconnect => {
@@ -252,11 +255,12 @@ fn after_rejected_request(
 ) -> Verdict {
     let Rejected { fault, reason, .. } = rejected;
     let may_return = inputs.is_returned && inputs.seen.failures < RETURNED_FAILURES_MAX;
+
     match fault {
         Fault::Checksum => reject_all(batch, DropReason::Rejected, &reason),
         Fault::Unretriable => {
             let has_other_server = inputs.is_probe && inputs.seen.is_flowing;
-            if has_other_server || inputs.is_returned && !may_return {
+            if has_other_server || (inputs.is_returned && !may_return) {
                 return Verdict::Retry(Duration::ZERO, refusal(reason));
             }
             reject_all(batch, DropReason::Rejected, &reason)
@@ -283,7 +287,8 @@ fn after_rejection(batch: &mut PendingBatch, rejected: Rejected, inputs: &RetryI
             return bisect(batch, inputs.is_divisible, DropReason::TooLarge, &rejected.reason);
         }
         // The retry verifies the stored bytes, so a second error is not caused by our disk.
-        Fault::Checksum if !std::mem::replace(&mut batch.retry.was_corrupt, true) => {
+        Fault::Checksum if !batch.retry.was_corrupt => {
+            batch.retry.was_corrupt = true;
             return Verdict::Retry(RETRY.shortest, refusal(rejected.reason));
         }
         Fault::Times => {
@@ -295,6 +300,7 @@ fn after_rejection(batch: &mut PendingBatch, rejected: Rejected, inputs: &RetryI
     if let Some(encoding) = rewritten {
         return Verdict::Rewrite(encoding);
     }
+
     let records: Vec<u64> = batch.selection.records().collect();
     let numbered = |(index, reason): (u32, String)| Some((*records.get(index as usize)?, reason));
     let named: VecMap<u64, String> = rejected.records.into_iter().filter_map(numbered).collect();
@@ -339,6 +345,7 @@ fn cuts(batch: &PendingBatch, is_divisible: bool, parts: u32) -> Vec<u32> {
         let parts = ranges.min(parts as usize);
         return (1..parts).map(|part| selection.count_in(ranges * part / parts)).collect();
     }
+
     if !is_divisible {
         return Vec::new();
     }

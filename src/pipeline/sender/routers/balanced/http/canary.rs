@@ -32,10 +32,12 @@ pub(super) fn choose(
         *reach = Reach::Near;
         return Some(acquire(cx, &newest));
     }
+
     let next = next_offer(cx, queue, key);
     let next_ms = next.as_ref().map(|offer| offer.entry.first_ms);
     let oldest_ms = window.oldest_ms().into_iter().chain(next_ms).min()?;
     let end_ms = oldest_ms.saturating_add(REORDER_MS_MAX);
+
     let far = match *reach {
         Reach::Next => next_record(cx, queue, key, next.as_ref(), end_ms),
         Reach::Walk => next_step(cx, queue, key, next.as_ref(), window.walk.mark, end_ms),
@@ -44,6 +46,7 @@ pub(super) fn choose(
     if far.is_some() {
         return far;
     }
+
     *reach = Reach::Near;
     if let Some(next) = next.filter(|it| it.entry.max_ms <= end_ms) {
         // What an earlier probe has left of a newer batch is more likely to follow a bad run.
@@ -57,6 +60,7 @@ pub(super) fn choose(
             None => Some(acquire(cx, &next)),
         };
     }
+
     let position = queue.newest_probe(end_ms)?;
     take(queue, position)
 }
@@ -73,16 +77,17 @@ fn next_record(
     let is_allowed = |position, first_ms: i64| {
         first_ms.saturating_sub(end_ms) <= HARMLESS_MS_MAX || queue.has_tested_all_before(position)
     };
+
     if let Some(ready) = queue.first_ready_after(end_ms)
         && !queue.is_ahead(&mut cx.backlog, key, ready.position())
     {
         let position = ready.position();
-        return if is_allowed(position, ready.span.first_ms) {
-            take(queue, position)
-        } else {
-            None
-        };
+        if !is_allowed(position, ready.span.first_ms) {
+            return None;
+        }
+        return take(queue, position);
     }
+
     let next = next.filter(|it| is_allowed(it.selection.position(), it.entry.first_ms))?;
     Some(acquire(cx, next))
 }
@@ -99,6 +104,7 @@ fn next_step(
     let next = next.map(|offer| offer.selection.position());
     let oldest = queue.oldest_ready().into_iter().chain(next).min()?;
     let mark = mark.unwrap_or(Mark { position: oldest, end_ms });
+
     let ready = queue.find_ready(|it| mark.precedes(it.position(), it.span.max_ms));
     let ready = ready.map(BalancedBatch::position);
     let is_beyond = |it: &Offer| mark.precedes(it.selection.position(), it.entry.max_ms);
@@ -108,13 +114,13 @@ fn next_step(
     {
         return Some(acquire(cx, &offer));
     }
+
     take(queue, ready?)
 }
 
 /// Whether `offer` is near the oldest record of its queue in every spool.
 fn is_near_all(cx: &SenderContext, offer: &Offer) -> bool {
     let mut spools = cx.backlog.queues().filter(|(key, _)| **key == offer.selection.queue);
-    cx.backlog.is_indexed()
-        && spools
-            .all(|(_, it)| offer.entry.max_ms.saturating_sub(it.oldest.first_ms) <= REORDER_MS_MAX)
+    let is_near = |time_ms| offer.entry.max_ms.saturating_sub(time_ms) <= REORDER_MS_MAX;
+    cx.backlog.is_indexed() && spools.all(|(_, it)| is_near(it.oldest.first_ms))
 }

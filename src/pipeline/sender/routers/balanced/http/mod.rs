@@ -142,6 +142,7 @@ impl HttpRules {
         if window.walk.is_due(probe) {
             probe.reach = Reach::Walk;
         }
+
         if !keeps_order {
             return probes::newest(cx, queue, &probe.queue);
         }
@@ -163,6 +164,7 @@ impl HttpRules {
         let walk = &mut self.window(pending.queue()).walk;
         walk.observe(pending, reach, &answer);
         let has_bad_run = walk.has_bad_run;
+
         let Some(body) = body else { return answer };
         let must_shrink = self.sizing.record_answer(cx, pending, body, &answer, has_bad_run);
         if must_shrink { Answer::Regroup(usize::MAX) } else { answer }

@@ -92,6 +92,7 @@ impl Requests {
             let both_work = request.standing == Standing::Working && standing == Standing::Working;
             return both_work || request.queue == *queue;
         }
+
         let mut doubtful = self.0.values().filter(|it| it.standing != Standing::Working);
         let leaves_one = doubtful.clone().count() < lanes.saturating_sub(1).max(1);
         match standing {
@@ -125,6 +126,7 @@ impl Requests {
             demand: Demand::NONE,
             body: Body::new(now, token),
         });
+
         request.batches += 1;
         request.demand = request.demand.join(demand);
     }

@@ -7,11 +7,11 @@
 //! limit is reached, and tells the router, which queues the rest of that batch. Each queue has its
 //! own limit. It changes as follows:
 //!
-//! * From the third failure on, it falls to a quarter of the failed request's size. Until the
-//!   sixth, it does not fall below a size that has succeeded. A 413 or a lost connection counts as
-//!   three failures.
+//! * From [`FAILURES_TO_SHRINK`] failures on, it falls to the failed request's size divided by
+//!   [`SHRINK_DIVISOR`]. Until [`FAILURES_TO_FORGET`], it does not fall below a size that has
+//!   succeeded. [`Outcome::LikelyTooLarge`] makes it fall at once.
 //! * A success raises it to 2.5 times that request's size. If the previous increase has failed, the
-//!   next one waits for 1 to 60 s.
+//!   next one waits for [`GROWTH_PAUSE`].
 
 use std::time::Duration;
 
@@ -93,7 +93,9 @@ impl SizeLimit {
             Outcome::Failed => 1,
             Outcome::LikelyTooLarge => FAILURES_TO_SHRINK,
         };
-        if body.records > 1 && body.first_token > self.failed_after {
+
+        let was_sent_after_last_failure = body.first_token > self.failed_after;
+        if body.records > 1 && was_sent_after_last_failure {
             self.failed_after = last_token;
             self.failures = self.failures.saturating_add(weight);
             self.record_failure(now, body.bytes);
@@ -107,9 +109,11 @@ impl SizeLimit {
             self.grows_at = now;
             self.growth_pause = Backoff::default();
         }
+
         if self.failures < FAILURES_TO_SHRINK || bytes <= self.proven_bytes {
             return;
         }
+
         let smaller = bytes / SHRINK_DIVISOR;
         if smaller < self.proven_bytes {
             self.grows_at = now.after(self.growth_pause.next_ceiling(GROWTH_PAUSE));
@@ -119,10 +123,12 @@ impl SizeLimit {
 
     fn record_success(&mut self, now: Moment, bytes: usize) {
         self.forgive(bytes);
+
         if bytes > self.proven_bytes + self.proven_bytes / 4 {
             self.growth_pause = Backoff::default();
         }
         self.proven_bytes = self.proven_bytes.max(bytes);
+
         if now >= self.grows_at {
             // More than twice the size, so that a request of one batch makes room for a second.
             self.bytes = self.bytes.max(bytes * 5 / 2).min(self.bytes_max);

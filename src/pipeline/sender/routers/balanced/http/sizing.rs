@@ -73,9 +73,11 @@ impl Sizing {
         let is_slow = cx.now.since(body.sent_at) >= self.slow_after;
         let Some(outcome) = outcome(answer, pending, is_slow) else { return false };
         self.limit(cx.now, pending.queue()).record(cx.now, body, outcome, cx.last_token);
+
         if body.records <= 1 {
             return false;
         }
+
         let is_large = body.bytes > FINAL_BYTES_MAX || body.span.length_ms() > FINAL_SPAN_MS_MAX;
         match answer {
             Answer::Rejected(Rejected { fault: Fault::Size, .. }) => {}
@@ -96,6 +98,7 @@ impl Sizing {
             }
             _ => return false,
         }
+
         pending.bytes_max = body.bytes / SHRINK_DIVISOR;
         true
     }
@@ -109,7 +112,7 @@ impl Sizing {
 
 /// Returns `None` for a batch that was not in the request after all.
 fn outcome(answer: &Answer, pending: &BalancedBatch, is_slow: bool) -> Option<Outcome> {
-    Some(match answer {
+    let outcome = match answer {
         Answer::Regroup(_) | Answer::Rejected(Rejected { fault: Fault::Checksum, .. }) => {
             return None;
         }
@@ -135,5 +138,6 @@ fn outcome(answer: &Answer, pending: &BalancedBatch, is_slow: bool) -> Option<Ou
                 Outcome::Accepted
             }
         }
-    })
+    };
+    Some(outcome)
 }

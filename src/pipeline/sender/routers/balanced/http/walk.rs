@@ -4,25 +4,15 @@
 //! refuse the valid records in between. So probes *walk* forward in steps that are shorter than
 //! that window. Only rejections move them, because an outage says nothing about the records.
 //!
-//! # Time windows
-//!
-//! With `spool.order=strict`, a batch for `otlp` or `http` waits while it is over 10 minutes ahead
-//! of an unacknowledged one. Each four failures of that batch while its topic is not paused allow
-//! 10 minutes more, and after 16 it holds back nothing. A batch that spans more than 10 minutes is
-//! cut by time.
-//!
 //! An outage looks like a bad record at the head of the queue, and only the success of a newer
-//! record tells them apart. So probes alternate between the oldest batch and one within those 10
-//! minutes. They go further in two cases, with a single record and at once after the oldest has
+//! record tells them apart. So probes alternate between the oldest batch and one that may overtake
+//! it anyway. They go further in two cases, with a single record and at once after the oldest has
 //! failed:
 //!
-//! * After 16, 32, 64 and so on failures in a row, a probe takes the next record. If that is over
-//!   50 minutes ahead, each older record must have failed alone first. Without this, a bad record
-//!   before a quiet hour would block its topic.
-//! * After about 16 rejections in a row, probes walk forward in steps of 30 minutes until one is
-//!   accepted. Retryable errors take no step.
-//!
-//! Elasticsearch has no such window, so this limit does not apply to it.
+//! * At ever longer intervals, a probe takes the next record ([`Reach::Next`]). Without this, a bad
+//!   record before a quiet hour would block its topic.
+//! * After [`REJECTIONS_MIN`] rejected probes in a row, probes walk forward by [`STEP_MS`] until
+//!   one is accepted.
 
 use crate::outputs::session::Answer;
 use crate::pipeline::sender::backlog::selection::Position;
@@ -54,8 +44,10 @@ pub(super) struct Mark {
 impl Mark {
     /// Whether a batch at `position`, with records up to the time `max_ms`, lies beyond the mark.
     pub(super) fn precedes(self, position: Position, max_ms: i64) -> bool {
+        let (spool, _) = position;
+        let (marked_spool, _) = self.position;
         // The spools of workers cover the same hours.
-        position.0 > self.position.0 || position > self.position && max_ms > self.end_ms
+        spool > marked_spool || (position > self.position && max_ms > self.end_ms)
     }
 }
 
@@ -64,8 +56,8 @@ impl Walk {
     /// of the oldest batch at once, so that the server is unlikely to recover in between.
     pub(super) fn is_due(&self, probe: &Probe) -> bool {
         let follows_oldest = probe.reach == Reach::Next || !probe.is_sample;
-        probe.reach != Reach::Oldest
-            && (self.has_bad_run || follows_oldest && self.rejections >= REJECTIONS_MIN)
+        let may_start = follows_oldest && self.rejections >= REJECTIONS_MIN;
+        probe.reach != Reach::Oldest && (self.has_bad_run || may_start)
     }
 
     /// Notes the answer to `pending`, which was a probe if it has a `reach`.

@@ -1,4 +1,7 @@
 //! Keeps the batches of one queue within a store's time window.
+//!
+//! A batch waits while it is over [`REORDER_MS_MAX`] ahead of an unacknowledged one. A batch that
+//! keeps failing on its own lets the others get further ahead, and finally holds back none.
 
 use std::collections::BTreeMap;
 
@@ -71,10 +74,12 @@ impl TimeWindow {
         if is_near(oldest.span.first_ms) {
             return Placement::Anywhere;
         }
+
         // If a request spanned hours and its response were lost, the retry would come too late.
         let Some(lane) = oldest.lane.filter(|_| is_near(oldest.span.max_ms)) else {
             return Placement::Nowhere;
         };
+
         let mut older = self.holding.range(..pending.position());
         let has_all = older.all(|(_, hold)| hold.lane == Some(lane));
         if has_all { Placement::Joining(lane) } else { Placement::Nowhere }
