@@ -101,11 +101,10 @@ fn negotiate(
 ) -> Result<Vec<u8>, SaslError> {
     let Kerberos { tickets, service } = kerberos;
     let explain = |error: gssapi::Error| {
-        let advice = match error.is_unknown_server() {
-            true => {
-                "; check sasl.kerberos.service_name, and use the host in the broker's principal"
-            }
-            false => "",
+        let advice = if error.is_unknown_server() {
+            "; check sasl.kerberos.service_name, and use the host in the broker's principal"
+        } else {
+            ""
         };
         failure(format!("cannot log in to {service}/{host}: {error}{advice}"))
     };
