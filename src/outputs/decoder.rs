@@ -35,14 +35,13 @@ pub(crate) struct Decoder {
 
 impl Default for Decoder {
     fn default() -> Self {
-        let [fields, resource, document] = [(); 3].map(|()| FieldsBuf::unbounded());
         Self {
-            fields,
-            resource,
+            fields: FieldsBuf::unbounded(),
+            resource: FieldsBuf::unbounded(),
             resource_headers: Vec::new(),
             sections: Vec::new(),
             section_headers: None,
-            document,
+            document: FieldsBuf::unbounded(),
             converted: Vec::new(),
         }
     }
@@ -114,7 +113,11 @@ impl Decoder {
         if let Some(key) = record.key {
             self.fields.push("key", Value::String(key));
         }
-        let (mut severity, mut time, mut typed, mut has_resource) = (None, None, None, false);
+
+        let mut severity = None;
+        let mut time = None;
+        let mut typed = None;
+        let mut has_resource = false;
         let mut headers = record.headers();
         while let (rest, Some((name, value))) = (headers.as_bytes(), headers.next()) {
             let text = value.unwrap_or_default();
@@ -133,6 +136,7 @@ impl Decoder {
                 stored::decode_listed(&mut self.fields, typed.get_or_insert_with(find), name, text);
             }
         }
+
         let mut nanos = nanos(record, time);
         let mut text = message(record, &mut self.converted);
         if !has_resource {
@@ -141,11 +145,18 @@ impl Decoder {
             let is_bare = typed.is_none();
             if is_bare && let Some(relayed) = Relayed::parse(&mut self.document, text, severity) {
                 relayed.read_attributes(&mut self.fields, &mut self.resource);
-                (nanos, text) = (relayed.nanos, relayed.text);
+                nanos = relayed.nanos;
+                text = relayed.text;
             }
         }
-        let (fields, resource) = (self.fields.fields(), self.resource.fields());
-        Entry { nanos, severity, text, fields, resource }
+
+        Entry {
+            nanos,
+            severity,
+            text,
+            fields: self.fields.fields(),
+            resource: self.resource.fields(),
+        }
     }
 }
 
@@ -200,20 +211,29 @@ impl<'a> Relayed<'a> {
     /// and its severity must equal `severity`, the record's severity header. Returns `None`
     /// otherwise.
     fn parse(buffer: &'a mut FieldsBuf, json: &[u8], severity: Option<&[u8]>) -> Option<Self> {
-        let (start, severity) = (json.strip_prefix(b"{\"")?, severity?);
+        let start = json.strip_prefix(b"{\"")?;
+        let severity = severity?;
         let mut schemas = [Schema::Plain, Schema::Otel, Schema::Ecs].into_iter();
         let schema = schemas.find(|schema| start.starts_with(schema.names().time.as_bytes()))?;
+
         buffer.clear();
-        let mut attributes = buffer.push_json_members(json).then_some(&*buffer)?.fields();
+        if !buffer.push_json_members(json) {
+            return None;
+        }
+        let mut attributes = buffer.fields();
         let mut take = |expected: &str| {
-            attributes.next().filter(|(name, _)| *name == expected.as_bytes()).map(|it| it.1)
+            let (name, value) = attributes.next()?;
+            (name == expected.as_bytes()).then_some(value)
         };
+
         let names = schema.names();
         let nanos = match take(names.time)? {
             Value::String(time) => parse_rfc3339(time)?,
             number => alias::integer(number)?.try_into().ok()?,
         };
-        take(names.severity).filter(|value| *value == Value::String(severity))?;
+        if take(names.severity)? != Value::String(severity) {
+            return None;
+        }
         if let Some(name) = names.severity_number {
             take(name)?;
         }
@@ -221,6 +241,7 @@ impl<'a> Relayed<'a> {
         if let Some((name, _)) = names.version {
             take(name)?;
         }
+
         Some(Self { schema, nanos, text, attributes })
     }
 
@@ -233,7 +254,9 @@ impl<'a> Relayed<'a> {
                 Value::Map(members)
                     if !members.is_empty() && members.map(exception).all(|it| it.is_some()) =>
                 {
-                    members.filter_map(exception).for_each(|(name, it)| fields.push(name, it));
+                    for (name, value) in members.filter_map(exception) {
+                        fields.push(name, value);
+                    }
                 }
                 _ if PROCESS_ATTRIBUTES.map(str::as_bytes).contains(&name) => {
                     resource.push(name, value)

@@ -44,9 +44,12 @@ pub(super) const API: HttpApi = HttpApi {
     probe: EmptyRequest {
         describe: |_| "JSON lines".to_owned(),
         body: b"",
-        classify: |reply| match reply.response.is_success() && is_page(&reply.response.body) {
-            true => reply.foreign("an API response"),
-            false => reply.by_status(),
+        classify: |reply| {
+            if reply.response.is_success() && is_page(&reply.response.body) {
+                reply.foreign("an API response")
+            } else {
+                reply.by_status()
+            }
         },
     },
 };
@@ -61,7 +64,8 @@ impl Service for Lines {
 
     fn encode(&self, form: Form<'_>, part: &mut Part<'_>) -> Vec<u8> {
         let mut out = Vec::with_capacity(part.capacity());
-        let (mut decoder, mut encoder) = (Decoder::default(), Encoder::new(form.style));
+        let mut decoder = Decoder::default();
+        let mut encoder = Encoder::new(form.style);
         while let Some((_, entry)) = part.next(&mut decoder, out.len()) {
             encoder.write(&mut out, &entry);
             out.push(b'\n');

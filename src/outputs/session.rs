@@ -196,6 +196,7 @@ pub trait Session: Send {
     fn room(&self, _batch: &BatchInfo<'_>) -> Room {
         Room::Free
     }
+
     /// Queues a batch, whose outcome arrives as [`Event::Answered`]. Returns false if the session
     /// has ended.
     fn send(&mut self, now: Moment, batch: Outgoing<'_>) -> bool;

@@ -9,10 +9,13 @@ pub(super) fn path(encoded: &str) -> String {
     for segment in encoded.split('/') {
         match segment {
             "" | "." => {}
-            ".." => drop(segments.pop()),
+            ".." => {
+                segments.pop();
+            }
             _ => segments.push(escape(segment.as_bytes())),
         }
     }
+
     let end = if encoded.ends_with('/') && !segments.is_empty() { "/" } else { "" };
     format!("/{}{end}", segments.join("/"))
 }

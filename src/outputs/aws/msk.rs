@@ -23,6 +23,7 @@ pub(crate) fn token(signer: &Signer) -> Secret {
         Some(token) => format!("&X-Amz-Security-Token={}", escape(token.expose())),
         None => String::new(),
     });
+
     // The parameters are in their canonical order.
     let query = Zeroizing::new(format!(
         "Action=kafka-cluster%3AConnect&X-Amz-Algorithm={ALGORITHM}&X-Amz-Credential={credential}\

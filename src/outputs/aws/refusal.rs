@@ -97,6 +97,7 @@ impl Refusal {
             Self::Permission | Self::Missing => (RetryHint::Denied, Scope::Topic),
             Self::Throttling => (RetryHint::Throttled, Scope::Topic),
         };
+
         // The server's text comes last, because it may be cut.
         let reason = reply.reason(&format!(
             "HTTP {status} ({}): {}",

@@ -4,9 +4,7 @@
 //! documents instead of duplicating them. That only works within one index, so a daily index is
 //! named after the record's timestamp, not the time of sending.
 //!
-//! The index name is lower-cased. The server may wait one second for an unavailable shard, because
-//! its response for all other indices waits as long. A `timeout` in the URL's `http.query` replaces
-//! that.
+//! The index name is lower-cased. A `timeout` in the URL's `http.query` replaces [`SHARD_TIMEOUT`].
 
 mod response;
 
@@ -52,9 +50,10 @@ const API: HttpApi = HttpApi {
         body: b"",
         classify: |reply| {
             let text = String::from_utf8_lossy(&reply.response.body);
-            match reply.response.is_success() && !text.contains("\"errors\"") {
-                true => reply.foreign("a bulk response"),
-                false => reply.by_status(),
+            if reply.response.is_success() && !text.contains("\"errors\"") {
+                reply.foreign("a bulk response")
+            } else {
+                reply.by_status()
             }
         },
     },
@@ -113,18 +112,22 @@ impl Service for Bulk {
     }
 
     fn classify(&self, reply: &Reply<'_>) -> Vec<Answer> {
-        match self.omits_ids {
-            true => response::classify_without_ids(reply),
-            false => response::classify(reply),
+        if self.omits_ids {
+            response::classify_without_ids(reply)
+        } else {
+            response::classify(reply)
         }
     }
 
     fn encode(&self, form: Form<'_>, part: &mut Part<'_>) -> Vec<u8> {
         let style = Style { needs_timestamp: true, ..form.style };
         let mut out = Vec::with_capacity(part.capacity());
-        let (mut decoder, mut encoder) = (Decoder::default(), Encoder::new(style));
+        let mut decoder = Decoder::default();
+        let mut encoder = Encoder::new(style);
         let index = form.topic.to_ascii_lowercase();
-        let (mut day, mut suffix) = (None, String::new());
+        let mut day = None;
+        let mut suffix = String::new();
+
         while let Some((record, entry)) = part.next(&mut decoder, out.len()) {
             out.extend_from_slice(b"{\"create\":{\"_index\":\"");
             out.extend_from_slice(index.as_bytes());
@@ -134,6 +137,7 @@ impl Service for Bulk {
                 day = Some(entry.nanos / NANOS_PER_DAY);
             }
             out.extend_from_slice(suffix.as_bytes());
+
             if !self.omits_ids
                 && let Some(id) = part.ids.next(&record)
             {
@@ -141,9 +145,11 @@ impl Service for Bulk {
                 out.extend_from_slice(&id);
             }
             out.extend_from_slice(b"\"}}\n");
-            match form.flattens {
-                true => encoder.write_flat(&mut out, &entry),
-                false => encoder.write(&mut out, &entry),
+
+            if form.flattens {
+                encoder.write_flat(&mut out, &entry);
+            } else {
+                encoder.write(&mut out, &entry);
             }
             out.push(b'\n');
         }

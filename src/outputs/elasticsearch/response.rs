@@ -69,6 +69,7 @@ impl Item {
         if matches!(self.status, 200..300 | 409) {
             return None;
         }
+
         let error = &self.error;
         let parts = [&error["type"], &error["reason"], &error["caused_by"]["reason"], error];
         let parts: Vec<&str> = parts.into_iter().filter_map(Value::as_str).collect();
@@ -76,6 +77,7 @@ impl Item {
         if error["reason"].as_str().is_some_and(|reason| reason.starts_with(NO_IDS)) {
             return Some((ItemFault::Unavailable, format!("{text}; set elasticsearch.ids=false")));
         }
+
         let fault = match (self.status, error["type"].as_str().unwrap_or_default()) {
             (400, _) if text.contains("Limit of total fields") => ItemFault::FieldLimit,
             (400, kind) if MAPPING_TYPES.contains(&kind) => ItemFault::Mapping,
@@ -117,6 +119,7 @@ fn classify_items(
     let Ok(BulkResponse { errors, items }) = serde_json::from_slice(&reply.response.body) else {
         return reply.foreign("a response of the Elasticsearch bulk API");
     };
+
     let mut items = items.iter().filter_map(|item| item.values().next());
     // A compatible server may omit the items, or leave `errors` false although one has failed.
     if !errors && items.clone().all(|item| error_of(item).is_none()) {
@@ -125,6 +128,7 @@ fn classify_items(
     if items.clone().count() != reply.records.iter().sum::<u32>() as usize {
         return reply.foreign("a bulk response with one item per document");
     }
+
     let answers = reply.records.iter().map(|count| {
         let errors = (0..*count).zip(&mut items).filter_map(|(index, item)| {
             let (fault, text) = error_of(item)?;

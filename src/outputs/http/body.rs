@@ -1,6 +1,4 @@
 //! The body of a request: encoded batches, compressed as they are appended.
-//!
-//! Bodies are encoded and compressed at send time, above 16 KiB on `logdrive-enc` threads.
 
 use crate::batch::Codec;
 use crate::outputs::http::gzip::Gzip;
@@ -27,13 +25,17 @@ pub(super) struct Batch {
 pub(super) fn encode(service: &dyn Service, batches: Vec<(Batch, Vec<u8>)>, sign: Sign) -> Encoded {
     let limits = batches.iter().map(|(batch, _)| batch.portion.request_bytes_max);
     let request_bytes_max = limits.min().unwrap_or(0);
-    let (mut body, mut body_bytes, mut included) = (None, 0, Vec::new());
+
+    let mut body = None;
+    let mut body_bytes = 0;
+    let mut included = Vec::new();
     for (mut batch, stored) in batches {
         batch.portion.request_bytes_max = request_bytes_max;
         let Some(piece) = encode_batch(service, &batch, &stored, body_bytes) else {
             included.push(None);
             continue;
         };
+
         if piece.records > 0 {
             body_bytes += piece.bytes.len();
             included.push(Some(Included { records: piece.records, bytes: piece.bytes.len() }));
@@ -43,6 +45,7 @@ pub(super) fn encode(service: &dyn Service, batches: Vec<(Batch, Vec<u8>)>, sign
             break;
         }
     }
+
     Encoded { bytes: body.unwrap_or(Body::new(false)).finish(sign), batches: included }
 }
 
@@ -66,6 +69,7 @@ fn encode_batch(
     let style = records::stored_style(&header, &records).unwrap_or(batch.style);
     let form = Form { topic: &batch.topic, style, flattens, source };
     let mut start = Part::new(&header, &records, batch.portion, used_bytes)?;
+
     loop {
         let mut part = start.clone();
         let bytes = service.encode(form, &mut part);
@@ -97,10 +101,7 @@ enum Body {
 
 impl Body {
     fn new(compresses: bool) -> Self {
-        match compresses {
-            true => Self::Gzip(Gzip::new()),
-            false => Self::Plain(Vec::new()),
-        }
+        if compresses { Self::Gzip(Gzip::new()) } else { Self::Plain(Vec::new()) }
     }
 
     fn append(&mut self, bytes: Vec<u8>) {

@@ -52,6 +52,7 @@ impl Head {
         let token_kind = if options.has_oauth_token { "Bearer" } else { token_kind };
         let custom = info.headers;
         let is_custom = |name: &str| custom.iter().any(|it| it.name.eq_ignore_ascii_case(name));
+
         let mut secrets = options.secrets.clone();
         secrets.extend(custom.iter().flat_map(|header| header.secrets.iter().cloned()));
         let authorization = info
@@ -59,6 +60,7 @@ impl Head {
             .map(|credentials| authorization(token_kind, credentials, &mut secrets))
             .transpose()?
             .flatten();
+
         let runs =
             secrets.iter().flat_map(|it| it.expose().split(|it| !it.is_ascii_alphanumeric()));
         let runs = Vec::from_iter(runs.filter(|it| it.len() >= RUN_BYTES_MIN).map(Secret::copy_of));
@@ -77,6 +79,7 @@ impl Head {
         .filter(|(name, _)| !is_custom(name))
         .chain(custom.iter().map(|header| (header.name.as_str(), header.value.expose())))
         .collect();
+
         let pieces =
             headers.iter().flat_map(|(name, value)| [name.as_bytes(), b": ", value, b"\r\n"]);
         Ok(Self {
@@ -122,9 +125,10 @@ impl Head {
     /// Like [`Head::post`], for any method.
     pub(crate) fn request(&self, method: &str, target: &str, content_type: &str) -> Vec<u8> {
         let start = format!("{method} {target} HTTP/1.1\r\n");
-        let content_type = match self.has_content_type {
-            true => String::new(),
-            false => format!("Content-Type: {content_type}\r\n"),
+        let content_type = if self.has_content_type {
+            String::new()
+        } else {
+            format!("Content-Type: {content_type}\r\n")
         };
         std::mem::take(&mut *joined(&[start.as_bytes(), &self.lines, content_type.as_bytes()]))
     }
@@ -196,6 +200,7 @@ fn authorization(
             return Err(Broken(text.to_owned()));
         }
     };
+
     if proof.expose().iter().any(u8::is_ascii_control) {
         return Err(Broken("the token contains a control character".to_owned()));
     }

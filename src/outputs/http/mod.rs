@@ -142,6 +142,7 @@ impl HttpSession {
             if (100..200).contains(&response.status) {
                 continue;
             }
+
             match self.request.take_if(|request| request.pending.is_empty()) {
                 Some(request) => self.handle_response(request, &response),
                 // Some servers announce the end of an idle connection.
@@ -167,6 +168,7 @@ impl HttpSession {
         for (answer, (token, _)) in answers.into_iter().zip(request.encoded) {
             self.answer(token, answer);
         }
+
         self.has_responded = true;
         if response.is_last {
             self.expire();
@@ -206,12 +208,14 @@ impl Session for HttpSession {
         if let Some(head) = self.next_head.take_if(|_| self.request.is_none()) {
             self.head = head;
         }
+
         let request = self.request.get_or_insert_with(|| Request {
             path: self.head.target(&self.service.path(topic)),
             batches_max,
             ..Request::default()
         });
         debug_assert!(!request.has_started, "the sender asks for room first");
+
         request.batches_max = request.batches_max.min(batches_max);
         request.bytes += body_bytes as usize;
         let transmit = TransmitBatch { token, header, body_bytes };
@@ -263,10 +267,12 @@ impl Session for HttpSession {
     fn poll_transmit(&mut self) -> Option<Transmit> {
         let request = self.request.as_mut()?;
         let batch = Some(request.pending.get(request.loaded)?.transmit);
-        if std::mem::replace(&mut request.has_started, true) {
-            return Some(Transmit { head: Vec::new(), batch, tail: &[] });
-        }
-        let head = self.head.post(&request.path, self.service.api().content_type);
+        let head = if request.has_started {
+            Vec::new()
+        } else {
+            self.head.post(&request.path, self.service.api().content_type)
+        };
+        request.has_started = true;
         Some(Transmit { head, batch, tail: &[] })
     }
 
@@ -280,17 +286,21 @@ impl Session for HttpSession {
         let request = self.request.as_mut()?;
         request.stored.push((request.pending.get(request.loaded)?.clone(), stored.to_vec()));
         request.loaded += 1;
-        if request.loaded == request.pending.len() {
-            let (service, batches) = (self.service.clone(), std::mem::take(&mut request.stored));
-            let sign = self.head.signing("POST", &request.path);
-            let job = move || body::encode(&*service, batches, sign);
-            if request.bytes <= INLINE_BYTES_MAX {
-                let encoded = job();
-                self.handle_encoded(&encoded.batches);
-                return Some(encoded.bytes);
-            }
-            request.job = Some(Box::new(job));
+        if request.loaded != request.pending.len() {
+            return Some(Vec::new());
         }
+
+        let service = self.service.clone();
+        let batches = std::mem::take(&mut request.stored);
+        let sign = self.head.signing("POST", &request.path);
+        let job = move || body::encode(&*service, batches, sign);
+        if request.bytes <= INLINE_BYTES_MAX {
+            let encoded = job();
+            self.handle_encoded(&encoded.batches);
+            return Some(encoded.bytes);
+        }
+
+        request.job = Some(Box::new(job));
         Some(Vec::new())
     }
 
@@ -300,6 +310,7 @@ impl Session for HttpSession {
 
     fn handle_encoded(&mut self, batches: &[Option<Included>]) {
         let Some(mut request) = self.request.take() else { return };
+
         let mut included = Vec::new();
         for (index, token) in request.pending.drain(..).map(|it| it.transmit.token).enumerate() {
             match batches.get(index) {
@@ -315,6 +326,7 @@ impl Session for HttpSession {
                 None => self.answer(token, Answer::Regroup(usize::MAX)),
             }
         }
+
         // These come last, so that a batch that was cut is then the newest one in flight.
         self.events.extend(included);
         self.request = Some(request);

@@ -37,6 +37,7 @@ impl<'a> Part<'a> {
         for _ in 0..portion.skipped {
             ids.next(&records.next()?.ok()?);
         }
+
         Some(Self {
             records,
             ids,
@@ -68,11 +69,13 @@ impl<'a> Part<'a> {
         if self.taken == self.records_max {
             return None;
         }
+
         let rest_bytes = self.records.rest().len();
         let Some(record) = self.records.next_unvalidated() else {
             self.is_malformed = true;
             return None;
         };
+
         // A generous guess, because a record that does not fit makes the caller encode all again.
         // The second record has no margin: the sender raises its limit in proportion to the last
         // request, so a request of one record could otherwise never grow.

@@ -45,6 +45,7 @@ impl Response {
         else {
             return Ok(None);
         };
+
         let values = |name: &'static str| {
             let found = head.headers.iter().filter(move |it| it.name.eq_ignore_ascii_case(name));
             found.map(|header| String::from_utf8_lossy(header.value).trim().to_owned())
@@ -53,8 +54,9 @@ impl Response {
             let joined = Vec::from_iter(values(name)).join(",").to_ascii_lowercase();
             joined.split(',').map(str::trim).filter(|it| !it.is_empty()).map(Into::into).collect()
         };
-        let has_option = |option: &str| list("connection").iter().any(|it| it == option);
-        let (status, lengths) = (head.code.unwrap_or_default(), list("content-length"));
+
+        let status = head.code.unwrap_or_default();
+        let lengths = list("content-length");
         let found = match (list("transfer-encoding").last(), lengths.first()) {
             _ if matches!(status, 100..200 | 204 | 304) => Some((Vec::new(), start)),
             (Some(coding), _) if coding == "chunked" => join_chunks(bytes, start)?,
@@ -67,6 +69,9 @@ impl Response {
         };
         let Some((body, end)) = found else { return Ok(None) };
         let body = decode(body, &list("content-encoding"));
+
+        let has_option = |option: &str| list("connection").iter().any(|it| it == option);
+        let closes_by_default = head.version == Some(0) && !has_option("keep-alive");
         let response = Self {
             status,
             content_type: values("content-type").next().unwrap_or_default().to_ascii_lowercase(),
@@ -82,9 +87,7 @@ impl Response {
             aws_error_type: values("x-amzn-errortype").next().unwrap_or_default(),
             is_unreadable: body.is_none(),
             body: body.unwrap_or_default(),
-            is_last: is_closed
-                || has_option("close")
-                || head.version == Some(0) && !has_option("keep-alive"),
+            is_last: is_closed || has_option("close") || closes_by_default,
         };
         Ok(Some((response, end)))
     }
@@ -132,6 +135,7 @@ fn retry_after(value: &str, date: Option<String>) -> Option<RetryAfter> {
     if let Ok(seconds) = value.parse() {
         return Some(RetryAfter::Delay(Duration::from_secs(seconds)));
     }
+
     let time = |text: &str| httpdate::parse_http_date(text).ok()?.duration_since(UNIX_EPOCH).ok();
     Some(match date.as_deref().and_then(time) {
         Some(now) => RetryAfter::Delay(time(value)?.saturating_sub(now)),
@@ -148,6 +152,7 @@ fn join_chunks(bytes: &[u8], mut at: usize) -> Result<Option<(Vec<u8>, usize)>, 
         let size = httparse::parse_chunk_size(rest).map_err(malformed)?;
         let Status::Complete((head, size)) = size else { return Ok(None) };
         at += head;
+
         if size == 0 {
             let mut trailers = [EMPTY_HEADER; HEADERS_MAX];
             let end = httparse::parse_headers(&bytes[at..], &mut trailers);
@@ -156,6 +161,7 @@ fn join_chunks(bytes: &[u8], mut at: usize) -> Result<Option<(Vec<u8>, usize)>, 
                 Status::Partial => None,
             });
         }
+
         let size = usize::try_from(size).unwrap_or(usize::MAX);
         let Some(chunk) = bytes[at..].get(..size) else { return Ok(None) };
         chunks.push(chunk);

@@ -1,9 +1,4 @@
 //! Classifies a response by its status code.
-//!
-//! A 2xx status that HTTP defines (200 to 208, and 226) counts as delivery, unless the response is
-//! an HTML page with a password field: then the records stay in the spool. Any other HTML page
-//! causes a warning and fails `doctor`, but no retry, because the server may have stored the
-//! records. A short reply such as `ok` is not a page.
 
 use crate::outputs::http::Response;
 use crate::outputs::session::{Answer, Fault, Rejected, Retriable, RetryHint, Scope};
@@ -39,7 +34,8 @@ impl Reply<'_> {
     /// expected API, such as a sign-in page. The message says that the response is not `expected`
     /// (for example "an OTLP response"), and advises checking the URL.
     pub(crate) fn foreign(&self, expected: &str) -> Vec<Answer> {
-        let (status, body) = (self.response.status, String::from_utf8_lossy(&self.response.body));
+        let status = self.response.status;
+        let body = String::from_utf8_lossy(&self.response.body);
         let colon = if body.trim().is_empty() { "" } else { ": " };
         let reason =
             self.reason(&format!("HTTP {status} is not {expected}; check the URL{colon}{body}"));
@@ -51,9 +47,10 @@ impl Reply<'_> {
     /// Returns each batch's outcome according to the status code alone. An error uses the body as
     /// its reason.
     pub(crate) fn by_status(&self) -> Vec<Answer> {
-        match self.response.is_success() {
-            true => self.each(|| Answer::Delivered(None)),
-            false => self.error(&String::from_utf8_lossy(&self.response.body), Fault::Records),
+        if self.response.is_success() {
+            self.each(|| Answer::Delivered(None))
+        } else {
+            self.error(&String::from_utf8_lossy(&self.response.body), Fault::Records)
         }
     }
 
@@ -69,6 +66,7 @@ impl Reply<'_> {
             _ if message.is_empty() => format!("HTTP {status}"),
             _ => format!("HTTP {status}: {message}"),
         });
+
         let rejected = |fault| {
             Answer::Rejected(Rejected { fault, records: Vec::new(), reason: reason.clone() })
         };
@@ -78,6 +76,7 @@ impl Reply<'_> {
                 ..Retriable::new(hint, scope, reason.clone())
             })
         };
+
         self.each(|| match status {
             400 | 422 => rejected(invalid),
             413 => rejected(Fault::Size),

@@ -7,41 +7,8 @@
 //! Sources: Java's `TransactionManager.canRetry` and `Sender`, librdkafka's
 //! `rd_kafka_handle_Produce_error`, franz-go's `sink.handleReqRespBatch`.
 //!
-//! # What the sender does
-//!
-//! Retriable errors are retried for as long as the records are in the spool, by default with a
-//! backoff of 100 ms to 1 s. Dropped records become dead letters, and the rest of their batch is
-//! delivered in order. Size and timestamp limits that are learned from errors expire after
-//! `metadata.age_max`.
-//!
-//! * NOT_LEADER (6), UNKNOWN_TOPIC (3), LEADER_NOT_AVAILABLE (5), STORAGE_ERROR (56), 9, 72, 74,
-//!   75, 100: Refresh metadata and retry on the leader.
-//! * REQUEST_TIMED_OUT (7), NETWORK (13), NOT_ENOUGH_REPLICAS (19, 20), lost connection: Retry on
-//!   the same partition, in sequence order.
-//! * TOPIC_AUTHORIZATION_FAILED (29), INVALID_TOPIC (17), 21, 34, 54: Pause the topic, and probe it
-//!   with one batch every 5 s.
-//! * POLICY_VIOLATION (44), THROTTLING_QUOTA (89): Retry with a backoff of 1 to 10 s.
-//! * MESSAGE_TOO_LARGE (10), RECORD_LIST_TOO_LARGE (18): Split the batch and limit the topic's
-//!   batches to half the rejected size. If the batch compressed unusually well, use the size that
-//!   it would have with the topic's usual compression. A single record that is too large is
-//!   dropped, and does not lower the limit.
-//! * INVALID_RECORD (87), CORRUPT_MESSAGE (2): Drop the records that the broker identifies, or find
-//!   them by bisection. Error 2 is first retried once.
-//! * INVALID_TIMESTAMP (32): Retry in steps: with future timestamps set to the current time, with
-//!   all of them set so, and without any. Then treat it as error 87. Later batches of that age are
-//!   rewritten before they are sent. The header `logdrive.time_ms` keeps the original.
-//! * UNSUPPORTED_COMPRESSION_TYPE (76), UNSUPPORTED_FOR_MESSAGE_FORMAT (43): Fall back to gzip,
-//!   then no compression, until the process exits, and split a batch that then exceeds
-//!   `batch.bytes_max`. If still rejected, retry every 5 s.
-//! * OUT_OF_ORDER_SEQUENCE (45), DUPLICATE_SEQUENCE (46): For a batch in doubt, resend the
-//!   following ones: the broker remembers only a producer's last batches. The parts of a split
-//!   batch are first sent once more as a whole. Count it as delivered if it or a following one is
-//!   acknowledged. Otherwise renumber in a new epoch.
-//! * UNKNOWN_PRODUCER_ID (59): Renumber in a new epoch.
-//! * INVALID_PRODUCER_EPOCH (47), 49, 90, 120: Get a new producer ID and renumber.
-//! * UNSUPPORTED_VERSION (35): Reconnect and renegotiate.
-//! * UNKNOWN_SERVER_ERROR (-1), unknown codes: Retry with backoff. Drop the batch after 20 failures
-//!   between which the broker accepted other batches.
+//! docs/output-errors.md says what the sender does after each code. Change it with
+//! [`ErrorCode::verdict`].
 
 use std::fmt;
 
@@ -260,6 +227,7 @@ impl ErrorCode {
         use Fate::*;
         const SAME: Action = RetrySame { refresh_metadata: false };
         const SAME_REFRESHED: Action = RetrySame { refresh_metadata: true };
+
         let (fate, action) = match self {
             ErrorCode::None => (Appended, Acknowledge),
             // With acks=all, the leader appends a batch and then waits for its replicas. If it

@@ -94,14 +94,12 @@ impl<'a> Request<'a> {
         let version = header.api_version;
         let unsupported =
             RequestError::Unsupported { api_key: header.api_key, api_version: header.api_version };
-        let Some(range) = SUPPORTED
-            .iter()
-            .chain(&SASL)
-            .chain([&ENDS, &EVIDENCE])
-            .find(|range| range.api_key == header.api_key)
-        else {
+
+        let mut known = SUPPORTED.iter().chain(&SASL).chain([&ENDS, &EVIDENCE]);
+        let Some(range) = known.find(|range| range.api_key == header.api_key) else {
             return Err(unsupported);
         };
+
         let key = ApiKey::from_number(range.api_key);
         if key == Some(ApiKey::ApiVersions) && version > range.version_max {
             return Ok((header, Request::ApiVersionsUnsupported));
@@ -109,6 +107,7 @@ impl<'a> Request<'a> {
         if !(range.version_min..=range.version_max).contains(&version) {
             return Err(unsupported);
         }
+
         let reader = &mut reader;
         let request = match key {
             Some(ApiKey::ApiVersions) => {

@@ -26,7 +26,9 @@ pub(super) struct Group {
 /// encoding.
 #[derive(Default)]
 pub(super) struct Attributes {
-    source: (Vec<u8>, Naming),
+    /// The stored attributes that were encoded, and the naming rules that applied.
+    source: Vec<u8>,
+    naming: Naming,
     /// The ordinary attributes in protobuf encoding, ready to be copied into an OTLP `LogRecord` or
     /// `Resource` message. It excludes those that OTLP puts elsewhere, such as the scope name.
     pub(super) encoded: Vec<u8>,
@@ -56,7 +58,7 @@ pub(super) struct Attributes {
 impl Attributes {
     #[inline]
     pub(super) fn is_of(&self, fields: Fields<'_>, naming: Naming) -> bool {
-        self.source.1 == naming && self.source.0 == fields.as_bytes()
+        self.naming == naming && self.source == fields.as_bytes()
     }
 
     /// Whether a record with these attributes overrides part of its OTLP resource, for example
@@ -75,20 +77,28 @@ impl Attributes {
         naming: Naming,
         field: Number,
     ) {
-        fields.as_bytes().clone_into(&mut self.source.0);
-        self.source.1 = naming;
+        fields.as_bytes().clone_into(&mut self.source);
+        self.naming = naming;
+
         self.encoded.clear();
         self.host.clear();
         self.instance_pattern = None;
-        self.origin.iter_mut().for_each(Vec::clear);
+        for pair in &mut self.origin {
+            pair.clear();
+        }
         for group in [&mut self.resource, &mut self.scope] {
             group.inner.clear();
             group.outer.clear();
         }
-        (self.trace_id, self.span_id, self.replaces_body) = (None, None, false);
+        self.trace_id = None;
+        self.span_id = None;
+        self.replaces_body = false;
+
         let placements = placement_cache.get(fields, naming);
-        (self.is_relayed, self.has_id) = (placements.naming == Naming::Relayed, placements.has_id);
+        self.is_relayed = placements.naming == Naming::Relayed;
+        self.has_id = placements.has_id;
         self.has_instance = placements.has_instance;
+
         for ((name, mut value), Step { placement, key, is_integer }) in
             fields.zip(&placements.steps)
         {
@@ -120,6 +130,7 @@ impl Attributes {
                 _ => protobuf::put_pair(&mut self.encoded, field, key, value),
             }
         }
+
         if field == OF_RECORD
             && placements.has_trace_flags
             && self.trace_id.is_some()
@@ -143,7 +154,9 @@ impl Attributes {
             }
             relay::SCOPE_ATTRIBUTES_NAME => protobuf::put_map(&mut self.scope.inner, 3, members),
             relay::BODY_NAME => {
-                members.for_each(|(_, body)| protobuf::put_value(&mut self.encoded, 5, body));
+                for (_, body) in members {
+                    protobuf::put_value(&mut self.encoded, 5, body);
+                }
                 self.replaces_body = true;
             }
             _ => {}

@@ -83,12 +83,17 @@ impl Placements {
     fn new(fields: Fields<'_>, naming: Naming) -> Self {
         let naming =
             if fields.get(relay::RECORD_NAME).is_some() { Naming::Relayed } else { naming };
+
         let mut names = UniqueNames::default();
         let mut meanings = vec![None; fields.count()];
         if naming != Naming::Relayed {
             meanings = alias::meanings(fields, naming == Naming::AllAliases);
-            PROCESS_ATTRIBUTES.iter().for_each(|name| _ = names.number(name.as_bytes()));
+            // These keys are taken, so an ordinary attribute of such a name gets a suffix.
+            for name in PROCESS_ATTRIBUTES {
+                names.number(name.as_bytes());
+            }
         }
+
         let steps = fields.zip(meanings).map(|((given, _), known)| {
             let is_reserved = is_reserved(given);
             let placement = if is_reserved { Placement::Reserved } else { placement_of(known) };
@@ -107,26 +112,28 @@ impl Placements {
                 is_integer: known.is_some_and(|known| known.role == Role::Integer),
             }
         });
+
         let has = |name| fields.get(name).is_some();
-        let (has_id, has_instance) = (has(relay::ID_NAME), has(INSTANCE_ID));
         Self {
             steps: steps.collect(),
             naming,
-            has_id,
-            has_instance,
+            has_id: has(relay::ID_NAME),
+            has_instance: has(INSTANCE_ID),
             has_trace_flags: has(TRACE_FLAGS),
         }
     }
 }
 
 fn placement_of(known: Option<&Known>) -> Placement {
-    match known
-        .map(|known| (known.role, PROCESS_ATTRIBUTES.iter().position(|name| *name == known.otel)))
-    {
-        Some((_, Some(index))) => Placement::Resource(index),
-        Some((Role::Scope, _)) => Placement::ScopeName,
-        Some((Role::TraceId, _)) => Placement::TraceId,
-        Some((Role::SpanId, _)) => Placement::SpanId,
+    let Some(known) = known else { return Placement::Attribute };
+    if let Some(index) = PROCESS_ATTRIBUTES.iter().position(|name| *name == known.otel) {
+        return Placement::Resource(index);
+    }
+
+    match known.role {
+        Role::Scope => Placement::ScopeName,
+        Role::TraceId => Placement::TraceId,
+        Role::SpanId => Placement::SpanId,
         _ => Placement::Attribute,
     }
 }

@@ -46,15 +46,17 @@ impl Open {
     }
 
     fn close_any(self, out: &mut Vec<u8>) {
-        let (head, mut length) = (self.start - self.length_bytes, out.len() - self.start);
+        let head = self.start - self.length_bytes;
+        let mut length = out.len() - self.start;
         let start = head + varint_bytes(length);
         if start != self.start {
             out.resize(start.max(self.start) + length, 0);
             out.copy_within(self.start..self.start + length, start);
             out.truncate(start + length);
         }
+
         for byte in &mut out[head..start] {
-            *byte = length as u8 | u8::from(length > 0x7f) << 7;
+            *byte = length as u8 | (u8::from(length > 0x7f) << 7);
             length >>= 7;
         }
     }
@@ -74,13 +76,13 @@ pub(super) fn put_varint(out: &mut Vec<u8>, field: Number, number: u64) {
 
 #[inline]
 pub(super) fn put_fixed64(out: &mut Vec<u8>, field: Number, number: u64) {
-    let mut bytes = [field << 3 | 1; 9];
+    let mut bytes = [(field << 3) | 1; 9];
     bytes[1..].copy_from_slice(&number.to_le_bytes());
     out.extend_from_slice(&bytes);
 }
 
 pub(super) fn put_fixed32(out: &mut Vec<u8>, field: Number, number: u32) {
-    out.push(field << 3 | 5);
+    out.push((field << 3) | 5);
     out.extend_from_slice(&number.to_le_bytes());
 }
 
@@ -93,9 +95,10 @@ pub(super) fn put_bytes(out: &mut Vec<u8>, field: Number, bytes: &[u8]) {
 /// Replaces invalid UTF-8 with U+FFFD: a strict server would reject the whole request.
 #[inline(always)]
 pub(super) fn utf8(text: &[u8]) -> Cow<'_, [u8]> {
-    match is_ascii(text) || str::from_utf8(text).is_ok() {
-        true => text.into(),
-        false => String::from_utf8_lossy(text).into_owned().into_bytes().into(),
+    if is_ascii(text) || str::from_utf8(text).is_ok() {
+        text.into()
+    } else {
+        String::from_utf8_lossy(text).into_owned().into_bytes().into()
     }
 }
 
@@ -128,9 +131,11 @@ pub(super) fn put_value(out: &mut Vec<u8>, field: Number, value: Value<'_>) {
         Value::Unsigned(number) if i64::try_from(number).is_ok() => put_varint(out, 3, number),
         Value::Unsigned(number) => put_bytes(out, 1, itoa::Buffer::new().format(number).as_bytes()),
         Value::Double(number) => put_fixed64(out, 4, number.to_bits()),
-        Value::Array(members) => {
-            put_message(out, 5, |out| members.for_each(|(_, value)| put_value(out, 1, value)));
-        }
+        Value::Array(members) => put_message(out, 5, |out| {
+            for (_, value) in members {
+                put_value(out, 1, value);
+            }
+        }),
         Value::Map(members) => put_message(out, 6, |out| put_map(out, 1, members)),
         Value::Bytes(bytes) => put_bytes(out, 7, bytes),
     }
@@ -156,16 +161,26 @@ pub(super) fn put_pair(out: &mut Vec<u8>, field: Number, key: &[u8], value: Valu
 /// Appends each name and value in `members` as an OTLP `KeyValue`, under the protobuf field number
 /// `field`. A repeated name gets a suffix such as `_2`, so that the keys are unique.
 pub(super) fn put_map(out: &mut Vec<u8>, field: Number, members: Fields<'_>) {
-    let mut seen = [b"".as_slice(); PAIRWISE_MAX];
-    let is_plain = members.pairs().enumerate().all(|(index, (name, _))| {
-        seen[index % PAIRWISE_MAX] = name;
-        index < PAIRWISE_MAX && name.is_ascii() && !seen[..index].contains(&name)
-    });
+    let is_plain = has_plain_names(members);
+
     let mut names = (!is_plain).then(UniqueNames::default);
     for (name, value) in members {
         let key = names.as_mut().map_or(name.into(), |names| unique_key(names, name));
         put_pair(out, field, &key, value);
     }
+}
+
+/// Whether `members` are few, and their names are ASCII and differ.
+#[inline]
+fn has_plain_names(members: Fields<'_>) -> bool {
+    let mut seen = [b"".as_slice(); PAIRWISE_MAX];
+    for (index, (name, _)) in members.pairs().enumerate() {
+        if index >= PAIRWISE_MAX || !name.is_ascii() || seen[..index].contains(&name) {
+            return false;
+        }
+        seen[index] = name;
+    }
+    true
 }
 
 /// Returns `name` as UTF-8, with a suffix such as `_2` if `names` already has it.
@@ -190,7 +205,7 @@ fn field_bytes(length: usize) -> usize {
 
 #[inline(always)]
 fn put_length(out: &mut Vec<u8>, field: Number, length: usize) {
-    put_tagged(out, field << 3 | 2, length as u64);
+    put_tagged(out, (field << 3) | 2, length as u64);
 }
 
 #[inline(always)]

@@ -94,7 +94,7 @@ pub(super) fn put_fields(out: &mut Vec<u8>, table: &Table, members: Fields<'_>) 
 
 /// Parses up to 32 hexadecimal digits.
 pub(super) fn parse_hex(digits: &[u8]) -> Option<u128> {
-    digits.iter().try_fold(0, |id: u128, digit| Some(id << 4 | u128::from(hex_digit(*digit)?)))
+    digits.iter().try_fold(0, |id: u128, digit| Some((id << 4) | u128::from(hex_digit(*digit)?)))
 }
 
 #[inline(always)]

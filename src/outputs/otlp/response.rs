@@ -13,14 +13,8 @@ use crate::outputs::session::{Answer, Fault, Rejected};
 
 /// Returns one answer for each batch of the request.
 pub(crate) fn classify(reply: &Reply<'_>) -> Vec<Answer> {
-    let Response { status, body, content_type, .. } = reply.response;
-    // Web frameworks label any reply as HTML, including `OK`. Markup or prose makes it a page.
-    let is_page = body.trim_ascii_start().starts_with(b"<") && partial_success(body).is_none()
-        || content_type.contains("html")
-            && body.trim_ascii().contains(&b' ')
-            && !body.starts_with(b"{")
-            && partial_success(body).is_none();
-    if is_page && matches!(status, 200..300 | 400 | 422) {
+    let Response { status, body, .. } = reply.response;
+    if is_page(reply.response) && matches!(status, 200..300 | 400 | 422) {
         return reply.foreign("an OTLP response");
     }
     if !is_export_response(reply.response) {
@@ -30,8 +24,10 @@ pub(crate) fn classify(reply: &Reply<'_>) -> Vec<Answer> {
     if reply.response.is_unreadable {
         return reply.foreign("an OTLP response in a supported Content-Encoding");
     }
+
     let partial = partial_success(body).filter(|(count, text)| *count > 0 || !text.is_empty());
     let Some((mut left, text)) = partial else { return reply.by_status() };
+
     let total: u32 = reply.records.iter().sum();
     let reason = reply.reason(&format!("rejected {left} of {total} records: {text}"));
     if left >= total.into() {
@@ -40,6 +36,7 @@ pub(crate) fn classify(reply: &Reply<'_>) -> Vec<Answer> {
             Answer::Rejected(Rejected { fault, records: Vec::new(), reason: reason.clone() })
         });
     }
+
     let answers = reply.records.iter().enumerate().map(|(index, count)| {
         let rejected = left.min((*count).into());
         left -= rejected;
@@ -51,11 +48,21 @@ pub(crate) fn classify(reply: &Reply<'_>) -> Vec<Answer> {
     answers.collect()
 }
 
+/// Web frameworks label any reply as HTML, including `OK`. Markup or prose makes it a page.
+fn is_page(response: &Response) -> bool {
+    let Response { body, content_type, .. } = response;
+    let has_markup = body.trim_ascii_start().starts_with(b"<");
+    let has_prose = content_type.contains("html")
+        && body.trim_ascii().contains(&b' ')
+        && !body.starts_with(b"{");
+    (has_markup || has_prose) && partial_success(body).is_none()
+}
+
 /// Returns whether the server has processed the request. OTLP defines only 200 for that, but stores
 /// also use 202 and 204. A status such as 206 or 207 counts if the body says what was rejected.
 fn is_export_response(response: &Response) -> bool {
     matches!(response.status, 200..=204)
-        || response.is_success() && partial_success(&response.body).is_some()
+        || (response.is_success() && partial_success(&response.body).is_some())
 }
 
 /// Parses the `partial_success` field of an OTLP response in protobuf or JSON. Returns the number
@@ -69,6 +76,7 @@ fn partial_success(body: &[u8]) -> Option<(u64, String)> {
         let message = member(partial, ["errorMessage", "error_message"]).and_then(Value::as_str);
         return Some((count.unwrap_or(0.0) as u64, message.unwrap_or_default().to_owned()));
     }
+
     let partial = bytes_field(body, 1)?;
     let count = field(partial, 1, WireType::Varint).and_then(|mut it| decode_varint(&mut it).ok());
     let message = bytes_field(partial, 2);

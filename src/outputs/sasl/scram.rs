@@ -2,8 +2,6 @@
 //!
 //! As in Kafka, names and passwords are UTF-8 without SASLprep. The exchange succeeds only after
 //! the server's signature is verified. The salted password is wiped.
-//!
-//! The client verifies the server's signature, and accepts 4,096 to 65,536 iterations.
 
 use std::num::NonZeroU32;
 
@@ -98,6 +96,7 @@ impl Scram {
         }
         let text =
             std::str::from_utf8(message).map_err(|_| SaslError::Malformed("it is not UTF-8"))?;
+
         match std::mem::replace(&mut self.state, State::Over) {
             State::WaitsForChallenge => self.prove(text).map(Step::Send),
             State::WaitsForSignature { key, message } => {
@@ -120,6 +119,7 @@ impl Scram {
         if !nonce.starts_with(&self.nonce) || nonce.len() == self.nonce.len() {
             return Err(SaslError::Malformed("the nonce does not match"));
         }
+
         let salt = next("s=").and_then(decoded)?;
         let iterations: u32 =
             next("i=")?.parse().map_err(|_| SaslError::Malformed("invalid iteration count"))?;
@@ -128,6 +128,7 @@ impl Scram {
         else {
             return Err(SaslError::Iterations(iterations));
         };
+
         let final_bare = format!("c={NO_BINDING},r={nonce}");
         let message = format!("{},{challenge},{final_bare}", self.first_bare);
 
@@ -141,6 +142,7 @@ impl Scram {
         let proof: Zeroizing<Vec<u8>> = Zeroizing::new(
             client_key.as_ref().iter().zip(signature.as_ref()).map(|(a, b)| a ^ b).collect(),
         );
+
         let server_key = hmac::sign(&salted, b"Server Key");
         let key = hmac::Key::new(self.hash.hmac(), server_key.as_ref());
         self.state = State::WaitsForSignature { key, message };

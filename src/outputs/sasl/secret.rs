@@ -34,6 +34,8 @@ impl fmt::Debug for Secret {
 pub(in crate::outputs) fn joined(pieces: &[&[u8]]) -> Zeroizing<Vec<u8>> {
     let bytes = pieces.iter().map(|piece| piece.len()).sum();
     let mut message = Zeroizing::new(Vec::with_capacity(bytes));
-    pieces.iter().for_each(|piece| message.extend_from_slice(piece));
+    for piece in pieces {
+        message.extend_from_slice(piece);
+    }
     message
 }

@@ -46,12 +46,14 @@ impl Users {
         let random = ring::rand::SystemRandom::new();
         let key =
             hmac::Key::generate(hmac::HMAC_SHA256, &random).map_err(|_| UsersError::NoRandom)?;
+
         let mut digests = HashMap::new();
         for (index, line) in text.split(|byte| *byte == b'\n').enumerate() {
             let line = line.strip_suffix(b"\r").unwrap_or(line);
             if line.trim_ascii().is_empty() || line[0] == b'#' {
                 continue;
             }
+
             let colon = line.iter().position(|byte| *byte == b':');
             let (name, password) = match colon {
                 Some(at) if at > 0 && at + 1 < line.len() && line.len() <= LINE_BYTES_MAX => {
@@ -66,6 +68,7 @@ impl Users {
         if digests.is_empty() {
             return Err(UsersError::None);
         }
+
         // Unknown users are checked against this digest, so that they take as long as known ones.
         let dummy_digest = hmac::sign(&key, b"");
         Ok(Self { key, digests, dummy_digest })
@@ -84,6 +87,7 @@ impl Users {
         else {
             return false;
         };
+
         let known = self.digests.get(name);
         let expected = known.unwrap_or(&self.dummy_digest);
         let is_right = hmac::verify(&self.key, password, expected.as_ref()).is_ok();

@@ -49,6 +49,7 @@ impl<'a> Header<'a> {
         let time = time.filter(|time| time.len() <= TIME_BYTES_MAX)?.to_owned();
         let host = words.next().filter(|host| *host != NIL).unwrap_or(own_host);
         let fields = [host, words.next()?, words.next()?, words.next()?];
+
         let is_id =
             |id: &&str| (1..=ELEMENT_BYTES_MAX).contains(&id.len()) && id.bytes().all(is_name_byte);
         Some(Self { priority, time, fields, topic, elements: Some(words.filter(is_id).collect()) })
@@ -83,10 +84,15 @@ impl<'a> Header<'a> {
         out.push(b'<');
         out.extend_from_slice(itoa::Buffer::new().format(self.priority).as_bytes());
         out.push(b'>');
+
         if !is_bsd {
             out.extend(b"1 ".iter().chain(self.time.as_bytes()).chain(b" "));
-            return (0..FIELDS.len()).for_each(|index| out.extend(field(index).chain(*b" ")));
+            for index in 0..FIELDS.len() {
+                out.extend(field(index).chain(*b" "));
+            }
+            return;
         }
+
         out.extend(bsd_time(&self.time).bytes().chain(*b" ").chain(field(0)).chain(*b" "));
         let [_, app, process, _] = self.fields;
         // Without a tag, servers would take it from the text.

@@ -49,7 +49,8 @@ impl Format {
         body: &[u8],
     ) -> Option<Vec<u8>> {
         let (header, records) = records::unpack(batch, body)?;
-        let (mut out, mut message) = (Vec::with_capacity(records.len() * 2), Vec::new());
+        let mut out = Vec::with_capacity(records.len() * 2);
+        let mut message = Vec::new();
         for record in RecordIter::new(&header, &records) {
             message.clear();
             self.write_record(&mut out, &mut message, topic, &record.ok()?);
@@ -68,17 +69,20 @@ impl Format {
         let parameters = parameters::collect(records::attributes(record), &header, self.is_bsd);
         let text = record.message();
         let whole = Part { parameters, text: &text };
+
         header.write(message, self.is_bsd);
         let header_bytes = message.len();
         self.write_content(message, "", &whole);
         if split::fits(message, whole.parameters.len(), self.bytes_max) {
             return self.write_frame(out, message);
         }
+
         // The parts share a checksum as their ID, so that a retry has the same ID.
         let id = crc32c(message);
         // A relayed part that is split again keeps its marker, and SD-IDs must be unique.
         let is_part = whole.parameters.iter().any(|one| one.element == SPLIT_ID);
         let element = if is_part { format!("{id:08x}.{SPLIT_ID}") } else { SPLIT_ID.to_owned() };
+
         let parts = split::split(&whole, self.bytes_max - header_bytes - MARKER_BYTES);
         let count = parts.len();
         for (number, part) in (1..).zip(&parts) {
@@ -103,20 +107,28 @@ impl Format {
     fn write_content(&self, out: &mut Vec<u8>, marker: &str, part: &Part<'_>) {
         out.extend_from_slice(marker.as_bytes());
         if self.is_bsd {
-            out.extend((!marker.is_empty()).then_some(b' '));
+            if !marker.is_empty() {
+                out.push(b' ');
+            }
             self.write_text(out, part.text);
-            return part.parameters.iter().for_each(|one| self.write_parameter(out, one));
+            for parameter in &part.parameters {
+                self.write_parameter(out, parameter);
+            }
+            return;
         }
+
         if marker.is_empty() && part.parameters.is_empty() {
             out.extend_from_slice(NIL.as_bytes());
         }
         for element in part.parameters.chunk_by(|a, b| a.element == b.element) {
             out.push(b'[');
             out.extend_from_slice(element[0].element.as_bytes());
-            let named = element.iter().filter(|one| !one.name.is_empty());
-            named.for_each(|one| self.write_parameter(out, one));
+            for parameter in element.iter().filter(|one| !one.name.is_empty()) {
+                self.write_parameter(out, parameter);
+            }
             out.push(b']');
         }
+
         out.push(b' ');
         self.write_text(out, part.text);
     }
@@ -124,7 +136,9 @@ impl Format {
     fn write_parameter(&self, out: &mut Vec<u8>, parameter: &Parameter<'_>) {
         out.extend(b" ".iter().chain(&*parameter.name).chain(b"=\""));
         for byte in parameter.value.bytes() {
-            out.extend(split::needs_backslash(byte).then_some(b'\\'));
+            if split::needs_backslash(byte) {
+                out.push(b'\\');
+            }
             self.write_byte(out, byte);
         }
         out.push(b'"');
@@ -132,7 +146,9 @@ impl Format {
 
     fn write_text(&self, out: &mut Vec<u8>, text: &[u8]) {
         if self.ends_lines {
-            text.iter().for_each(|byte| self.write_byte(out, *byte));
+            for byte in text {
+                self.write_byte(out, *byte);
+            }
         } else {
             out.extend_from_slice(text);
         }

@@ -6,23 +6,9 @@
 //! (*confirmed*) when the server closes its half too. If a connection ends in any other way, all
 //! its batches are sent again.
 //!
-//! The client writes for up to 5 s or until idle for 250 ms, pauses for a second, then half-closes
-//! while another connection takes over. The records count as delivered once the server closes its
-//! side and accepts a new connection. After any other outcome, or after `acknowledgement.deadline`,
-//! they are all sent again. Slow servers therefore need small batches.
-//!
-//! Behind a load balancer, a crashed server's connection still closes cleanly, so its unread
-//! records are lost unnoticed.
-//!
 //! Attributes and the key become structured data, with `_` for invalid characters in names. Names
 //! are cut to 32 characters and numbered if they collide. Invalid UTF-8 in values becomes U+FFFD.
 //! TRACE and DEBUG map to severity 7, INFO to 6, WARN to 4, ERROR to 3 and FATAL to 2.
-//!
-//! A record above `syslog.message_bytes_max` (8,000 bytes, within the defaults of rsyslog and
-//! syslog-ng) or 240 attributes is split. Control characters count as four bytes, because rsyslog
-//! escapes them. Each part has the full header and a marker such as
-//! `[split@32473 id="5e1f09c2" part="1" parts="3"]`. To restore the record, concatenate the texts,
-//! and the values of each attribute.
 //!
 //! A sidecar that relays syslog keeps each message's header fields and structured data.
 
@@ -153,6 +139,7 @@ impl AdaptiveLimits {
         let network_ms = self.network_delay_ms.fetch_min(ms, Ordering::Relaxed);
         Duration::from_millis(ms.saturating_sub(network_ms).into())
     }
+
     fn records_max(&self) -> u32 {
         // Relaxed: all connections of a client run on one thread.
         self.records_max.load(Ordering::Relaxed)
@@ -248,12 +235,14 @@ impl Session for SyslogSession {
             self.first_at = now;
         }
         self.last_at = now;
+
         self.bytes += u64::from(body_bytes);
         self.outbox.push_back(TransmitBatch { token, header, body_bytes });
         self.unwritten += 1;
         self.unconfirmed.push_back((token, topic.to_owned()));
         let count = Header::decode(&header).map_or(0, |header| header.record_count);
         self.records += count.max(0).cast_unsigned();
+
         self.batches_max = self.batches_max.min(batch.batches_max);
         self.is_full |= self.unconfirmed.len() >= self.batches_max;
         self.is_full |=
@@ -281,21 +270,25 @@ impl Session for SyslogSession {
     }
 
     fn handle_end(&mut self, now: Moment, is_clean_close: bool) -> bool {
-        let confirmed_after = self.finished_at.filter(|_| is_clean_close).map(|at| now.since(at));
-        if confirmed_after.is_some() {
-            self.limits.adapt_records(confirmed_after);
-            self.limits.adapt_bytes(self.bytes, confirmed_after);
-            for (token, _) in std::mem::take(&mut self.unconfirmed) {
-                self.answer(token, Answer::Delivered(None));
-            }
+        let Some(finished_at) = self.finished_at else { return false };
+        if !is_clean_close {
+            return false;
         }
-        confirmed_after.is_some()
+
+        let confirmed_after = Some(now.since(finished_at));
+        self.limits.adapt_records(confirmed_after);
+        self.limits.adapt_bytes(self.bytes, confirmed_after);
+        for (token, _) in std::mem::take(&mut self.unconfirmed) {
+            self.answer(token, Answer::Delivered(None));
+        }
+        true
     }
 
     fn finish(&mut self, now: Moment) -> bool {
         if self.unwritten > 0 || self.finished_at.is_some() {
             return false;
         }
+
         let is_due = now.since(*self.drained_at.get_or_insert(now)) >= SHUTDOWN_DELAY;
         self.finished_at = is_due.then_some(now);
         is_due

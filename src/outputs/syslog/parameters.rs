@@ -29,7 +29,8 @@ pub(super) fn collect<'a>(
     header: &Header<'a>,
     is_bsd: bool,
 ) -> Vec<Parameter<'a>> {
-    let (mut parameters, mut names) = (Vec::new(), Names::default());
+    let mut parameters = Vec::new();
+    let mut names = Names::default();
     for (name, value) in attributes.filter(|(name, value)| !header.contains(name, value, is_bsd)) {
         let (element, name) = match header.element_of(name).filter(|_| !is_bsd) {
             Some((ATTRIBUTES_ID, name)) => (ATTRIBUTES_ID, names.unique(name)),

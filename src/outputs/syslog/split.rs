@@ -43,10 +43,13 @@ pub(super) fn split<'a>(whole: &'a Part<'_>, room: usize) -> Vec<Part<'a>> {
     let mut pending: VecDeque<_> =
         whole.parameters.iter().map(|one| (one, &*one.value, is_long(one))).collect();
     sort::by_key(pending.make_contiguous(), |(.., is_long)| *is_long);
-    let (mut parts, mut rest) = (Vec::new(), whole.text);
+
+    let mut parts = Vec::new();
+    let mut rest = whole.text;
     while !(pending.is_empty() && rest.is_empty()) {
         let reserved = size(&rest[..rest.len().min(room)], text_size).min(room / 2);
-        let (mut parameters, mut free) = (Vec::new(), room - reserved);
+        let mut parameters = Vec::new();
+        let mut free = room - reserved;
         while parameters.len() < PARAMETERS_MAX
             && let Some((parameter, value, is_long)) = pending.front_mut()
             && let Some(space) = free.checked_sub(overhead(parameter))
@@ -56,6 +59,7 @@ pub(super) fn split<'a>(whole: &'a Part<'_>, room: usize) -> Vec<Part<'a>> {
             if length < value.len() && (length == 0 || !*is_long) {
                 break;
             }
+
             let piece;
             (piece, *value) = value.split_at(length);
             free = space - size(piece.as_bytes(), value_size);
@@ -66,6 +70,7 @@ pub(super) fn split<'a>(whole: &'a Part<'_>, room: usize) -> Vec<Part<'a>> {
             }
             pending.pop_front();
         }
+
         parameters::group(&mut parameters);
         let text;
         (text, rest) = rest.split_at(text_prefix(rest, free + reserved));

@@ -37,6 +37,7 @@ pub(crate) fn parse_host(text: &str, port_default: u16) -> Result<(String, u16),
     if text.is_empty() || text.strip_prefix(':').is_some_and(|port| !port.contains(':')) {
         return Err(HostError::Empty);
     }
+
     let shown = || {
         // As in `user:password@host` or `host;password=secret`.
         if text.contains(['@', '=']) {
@@ -48,6 +49,7 @@ pub(crate) fn parse_host(text: &str, port_default: u16) -> Result<(String, u16),
         }
         shown
     };
+
     let (host, port) = if let Some(bracketed) = text.strip_prefix('[') {
         let (address, port) =
             bracketed.split_once(']').ok_or_else(|| HostError::NoBracket(shown()))?;
@@ -60,6 +62,7 @@ pub(crate) fn parse_host(text: &str, port_default: u16) -> Result<(String, u16),
         }
         (host.to_ascii_lowercase(), port)
     };
+
     let number = match port.strip_prefix(':') {
         Some(digits) if digits.bytes().all(|byte| byte.is_ascii_digit()) => digits.parse().ok(),
         Some(_) => None,

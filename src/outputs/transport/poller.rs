@@ -171,10 +171,17 @@ impl Poller {
             Err(error) if error.kind() == io::ErrorKind::Interrupted => return Ok(()),
             Err(error) => return Err(error),
         }
-        self.closed.drain(..).for_each(|index| handle(Ready { index, readable: true }));
+
+        for index in self.closed.drain(..) {
+            handle(Ready { index, readable: true });
+        }
         for event in &self.events {
             match event.token() {
-                WAKER => _ = self.queue.as_ref().is_some_and(Queue::discard_wake_ups),
+                WAKER => {
+                    if let Some(queue) = &self.queue {
+                        queue.discard_wake_ups();
+                    }
+                }
                 Token(index) => handle(Ready {
                     index,
                     readable: event.is_readable() || event.is_read_closed() || event.is_error(),
@@ -188,6 +195,7 @@ impl Poller {
         let timeout_ms = timeout.map_or(-1, |timeout| {
             timeout.as_nanos().div_ceil(1_000_000).try_into().unwrap_or(libc::c_int::MAX)
         });
+
         // `epoll_wait` would not notice a close, because epoll forgets a closed descriptor.
         if let Some(queue) = self.queue.as_ref().filter(|_| timeout_ms != 0) {
             descriptor::wait_readable([queue.woken.number(), queue.poll.as_raw_fd()], timeout_ms)?;
@@ -197,9 +205,10 @@ impl Poller {
                 return Ok(());
             }
         }
+
         self.queue()?;
-        let Self { queue, events, .. } = self;
-        queue.iter_mut().try_for_each(|queue| queue.poll.poll(events, Some(Duration::ZERO)))
+        let Some(queue) = &mut self.queue else { return Ok(()) };
+        queue.poll.poll(&mut self.events, Some(Duration::ZERO))
     }
 
     /// Returns the event queue for immediate use, after replacing it if the application has closed
@@ -207,10 +216,11 @@ impl Poller {
     fn queue(&mut self) -> io::Result<&Queue> {
         let queue = match self.queue.take() {
             Some(queue) if !queue.is_lost() && !self.waker.0.lock().is_lost() => queue,
-            lost => {
-                lost.into_iter().for_each(Queue::close);
+            Some(lost) => {
+                lost.close();
                 self.reopen()?
             }
+            None => self.reopen()?,
         };
         Ok(self.queue.insert(queue))
     }
@@ -221,6 +231,7 @@ impl Poller {
         // Replaces the wake-ups that were lost.
         self.waker.wake();
         self.is_reopened = true;
+
         for (stream, index) in &self.sockets {
             let Some(stream) = stream.upgrade() else { continue };
             if socket::register(queue.poll.registry(), &stream, Token(*index)).is_err() {

@@ -32,10 +32,12 @@ pub(crate) fn read(path: &Path) -> Result<Zeroizing<Vec<u8>>, Unreadable> {
     let unreadable = |reason: String| Unreadable { path: shown(path), reason };
     let refused = |error: io::Error| unreadable(error.to_string());
     let file = File::open(path).map_err(refused)?;
+
     // Allocated at its full size, because a reallocation would leave copies of a secret behind.
     let announced = file.metadata().map_or(0, |metadata| metadata.len()).min(FILE_BYTES_MAX);
     let mut bytes = Zeroizing::new(Vec::with_capacity(announced as usize + 1));
     file.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes).map_err(refused)?;
+
     if bytes.len() as u64 > FILE_BYTES_MAX {
         return Err(unreadable(format!("it is larger than {FILE_BYTES_MAX} bytes")));
     }

@@ -28,6 +28,7 @@ impl Tunnel {
         if !host.bytes().all(|byte| byte.is_ascii_graphic()) {
             return Err(io::Error::other("the server's host name has invalid characters"));
         }
+
         let authority = authority(host, port);
         let start = format!("CONNECT {authority} HTTP/1.1\r\nHost: {authority}\r\n");
         let request = match credentials.map(|pair| Zeroizing::new(BASE64_STANDARD.encode(pair))) {
@@ -45,6 +46,7 @@ impl Tunnel {
             let Some(count) = retry(|| send(stream, &rest))? else { return Ok(false) };
             self.written += count;
         }
+
         // One byte at a time, because what follows the response belongs to the server.
         let mut byte = [0];
         loop {
@@ -67,6 +69,7 @@ impl Tunnel {
         if byte != b'\n' {
             return Ok(false);
         }
+
         let mut rest = &self.response[..];
         loop {
             let mut headers = [httparse::EMPTY_HEADER; HEADERS_MAX];

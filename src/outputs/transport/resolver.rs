@@ -65,6 +65,7 @@ impl Resolver {
             shared.answers.push(Resolved { endpoint, host: host.to_owned(), port, addresses });
             return;
         }
+
         if let Some(waiting) = shared.requests.iter_mut().find(|(id, ..)| *id == endpoint) {
             // The endpoint's previous host is no longer needed.
             *waiting = (endpoint, host.to_owned(), port);
@@ -73,10 +74,12 @@ impl Resolver {
         if shared.requests.len() >= QUEUE_MAX {
             return;
         }
+
         shared.requests.push_back((endpoint, host.to_owned(), port));
         if !shared.is_running {
             shared.is_running = true;
-            let (state, waker) = (self.shared.clone(), self.waker.clone());
+            let state = self.shared.clone();
+            let waker = self.waker.clone();
             let route = self.route.clone();
             let started = own_thread::start("logdrive-resolve", move || {
                 resolve_all(&state, &waker, &route);
@@ -108,10 +111,10 @@ fn resolve_all(shared: &Mutex<LookupQueue>, waker: &Waker, route: &Route) {
             request
         };
         let Some((endpoint, host, port)) = request else { return };
+
         let addresses = match route.proxy_for(&host, port) {
-            Some(proxy) => gate::look_up(proxy.0, proxy.1).map_err(|error| {
-                io::Error::new(error.kind(), format!("proxy {}: {error}", proxy.0))
-            }),
+            Some((proxy, proxy_port)) => gate::look_up(proxy, proxy_port)
+                .map_err(|error| io::Error::new(error.kind(), format!("proxy {proxy}: {error}"))),
             None => gate::look_up(&host, port),
         };
         shared.lock().answers.push(Resolved { endpoint, host, port, addresses });

@@ -64,7 +64,7 @@ impl Exception {
             Self::All => true,
             Self::Host { name, port } => {
                 let is_below = host.strip_suffix(name).is_some_and(|rest| rest.ends_with('.'));
-                let is_named = host == name || is_below && host.parse::<IpAddr>().is_err();
+                let is_named = host == name || (is_below && host.parse::<IpAddr>().is_err());
                 is_named && port.is_none_or(|port| port == server_port)
             }
             Self::Network { address, prefix_bits } => {

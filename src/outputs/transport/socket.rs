@@ -66,6 +66,7 @@ impl Socket {
         socket.set_nonblocking(true)?;
         tune(&socket, options.user_timeout);
         let _optional = os::set_unsent_limit(&socket, NOT_SENT_LOW_WATER_BYTES);
+
         match socket.connect(&address.into()) {
             Ok(()) => {}
             Err(error) if error.raw_os_error() == Some(libc::EINPROGRESS) => {}
@@ -150,6 +151,7 @@ impl Socket {
         let mut stream = self.stream.get()?;
         let Some(tls) = &mut self.tls else { return retry(|| stream.read(buffer)) };
         let received = tls.receive(stream, buffer);
+
         let has_ended = match &received {
             Ok(count) => *count == Some(0),
             Err(error) => error.kind() == io::ErrorKind::UnexpectedEof,

@@ -17,7 +17,7 @@ impl Bits {
 
     #[inline(always)]
     pub(super) fn followed_by(self, next: Bits) -> Self {
-        Self { value: self.value | next.value << self.count, count: self.count + next.count }
+        Self { value: self.value | (next.value << self.count), count: self.count + next.count }
     }
 }
 

@@ -30,7 +30,7 @@ impl Number {
     /// Each power of two has `1 << precision` symbols (RFC 1951, section 3.2.5).
     #[inline(always)]
     const fn new(number: usize, precision: u32) -> Self {
-        let extra_bits = (number | 1 << precision).ilog2() - precision;
+        let extra_bits = (number | (1 << precision)).ilog2() - precision;
         let leading = number >> extra_bits;
         Self {
             symbol: (extra_bits << precision) as u8 + leading as u8,

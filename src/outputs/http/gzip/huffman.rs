@@ -16,7 +16,7 @@ pub(super) fn lengths(counts: &[u32], bits_max: u8) -> Vec<u8> {
     let mut leaves = Vec::with_capacity(counts.len());
     for (symbol, count) in (0..).zip(counts) {
         if *count > 0 {
-            leaves.push(count << SYMBOL_BITS | symbol);
+            leaves.push((count << SYMBOL_BITS) | symbol);
         }
     }
     // Some decoders refuse a code with fewer than two words.

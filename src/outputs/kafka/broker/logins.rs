@@ -43,8 +43,8 @@ impl Logins {
         let name = message.split(|byte| *byte == 0).nth(1);
         let is_named = self.reading_writers.iter().any(|it| Some(it.as_bytes()) == name);
         Rights {
-            may_write: is_writer || is_reader && self.writers.is_none(),
-            may_read: is_reader || is_writer && (is_named || self.may_writers_read),
+            may_write: is_writer || (is_reader && self.writers.is_none()),
+            may_read: is_reader || (is_writer && (is_named || self.may_writers_read)),
         }
     }
 }

@@ -208,13 +208,16 @@ impl Broker {
         out: &mut Vec<u8>,
     ) -> Result<Handled<'a>, BrokerError> {
         let (header, request) = Request::decode(frame)?;
-        self.accepts_notices |= header.api_key == ApiKey::ApiVersions.number()
+        let asks_for_notices = header.api_key == ApiKey::ApiVersions.number()
             && header.correlation_id == notice::FIRST_CORRELATION_ID;
+        self.accepts_notices |= asks_for_notices;
+
         let version = header.api_version;
         let reply_to = ReplyTo::of(&header);
         let answer = |api, out: &mut Vec<u8>, body: &mut dyn FnMut(&mut Writer<'_>)| {
             reply_to.encode(api, out, |_version, writer| body(writer))
         };
+
         match request {
             Request::SaslHandshake(request) => {
                 let response = self.handle_handshake(version, &request)?;
@@ -269,8 +272,12 @@ impl Broker {
 
     fn api_versions(&self) -> api_versions::Response {
         let mut response = server::api_versions_response(self.logins.has_users());
-        response.apis.extend(self.takes_ends.then_some(server::ENDS));
-        response.apis.extend(self.serves_evidence.then_some(server::EVIDENCE));
+        if self.takes_ends {
+            response.apis.push(server::ENDS);
+        }
+        if self.serves_evidence {
+            response.apis.push(server::EVIDENCE);
+        }
         response
     }
 
@@ -300,6 +307,7 @@ impl Broker {
         if !self.logins.has_users() {
             return Err(BrokerError::UnexpectedSasl);
         }
+
         let is_known = request.mechanism == sasl::PLAIN && version > 0;
         if is_known {
             self.is_mechanism_chosen = true;
@@ -513,8 +521,8 @@ const UNSUPPORTED_SASL_MECHANISM: ErrorCode = ErrorCode::Other(33);
 const SASL_AUTHENTICATION_FAILED: ErrorCode = ErrorCode::Other(58);
 
 fn verdict(is_authenticated: bool) -> sasl_authenticate::Response<'static> {
-    let failure = || (SASL_AUTHENTICATION_FAILED, Some("wrong user or password"));
-    let (error, error_message) = if is_authenticated { (ErrorCode::None, None) } else { failure() };
+    let error = if is_authenticated { ErrorCode::None } else { SASL_AUTHENTICATION_FAILED };
+    let error_message = (!is_authenticated).then_some("wrong user or password");
     sasl_authenticate::Response { error, error_message, message: b"", session_lifetime_ms: 0 }
 }
 

@@ -178,6 +178,7 @@ impl Answer {
         });
         let negative_index =
             SessionError::InvalidResponse { api: ApiKey::Produce, reason: "negative record index" };
+
         Ok(Self {
             error: outcome.error,
             base_offset: outcome.base_offset,
@@ -208,10 +209,12 @@ fn topic_view(topic: &metadata::Topic<'_>) -> Result<TopicView, SessionError> {
             error: partition.error,
         });
     }
+
     sort::by_key(&mut partitions, |partition| partition.index);
     if partitions.windows(2).any(|pair| pair[0].index == pair[1].index) {
         return Err(impossible("duplicate partition"));
     }
+
     let id = Some(topic.id).filter(|id| *id != metadata::NO_TOPIC_ID);
     Ok(TopicView { name: topic.name.to_owned(), id, error: topic.error, partitions })
 }

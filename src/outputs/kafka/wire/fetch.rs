@@ -70,12 +70,14 @@ impl<'a> Request<'a> {
             let _session_id = reader.i32()?;
             let _session_epoch = reader.i32()?;
         }
+
         let topics = reader.array(6, |reader| {
             Ok(TopicWanted {
                 name: reader.string()?,
                 partitions: reader.array(16, |reader| decode_partition(version, reader))?,
             })
         })?;
+
         if version >= 7 {
             let _forgotten_topics = reader.array(6, |reader| {
                 reader.string()?;
@@ -96,19 +98,22 @@ impl<'a> Request<'a> {
         writer: &mut Writer<'_>,
         mut find: impl FnMut(&str, &PartitionWanted) -> PartitionFound,
     ) {
-        writer.i32(0);
+        let throttle_ms = 0;
+        writer.i32(throttle_ms);
         if version >= 7 {
             let no_session = 0;
             writer.i16(ErrorCode::None.number());
             writer.i32(no_session);
         }
+
         writer.array(&self.topics, |writer, topic| {
             writer.string(topic.name);
             writer.array(&topic.partitions, |writer, wanted| {
                 let found = find(topic.name, wanted);
                 writer.i32(found.index);
                 writer.i16(found.error.number());
-                let (high_watermark, last_stable_offset) = (found.end, found.end);
+                let high_watermark = found.end;
+                let last_stable_offset = found.end;
                 writer.i64(high_watermark);
                 writer.i64(last_stable_offset);
                 if version >= 5 {

@@ -37,11 +37,13 @@ pub(crate) fn encode_response(
     writer: &mut Writer<'_>,
 ) {
     if version >= 1 {
-        writer.i32(0);
+        let throttle_ms = 0;
+        writer.i32(throttle_ms);
     }
     writer.i16(error.number());
     if version >= 1 {
-        writer.nullable_string(None);
+        let error_message = None;
+        writer.nullable_string(error_message);
     }
     writer.i32(node_id);
     writer.string(host);

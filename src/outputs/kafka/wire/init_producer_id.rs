@@ -42,8 +42,8 @@ impl<'a> Request<'a> {
             transaction_timeout_ms: reader.i32()?,
         };
         if version >= 3 {
-            reader.i64()?;
-            reader.i16()?;
+            let _producer_id = reader.i64()?;
+            let _producer_epoch = reader.i16()?;
         }
         reader.skip_tags()?;
         reader.finish()?;

@@ -8,13 +8,17 @@ const GROUP_AUTHORIZATION_FAILED: i16 = 30;
 
 /// Writes the body of a JoinGroup response that refuses to let the consumer join.
 pub(crate) fn encode_refusal(version: i16, writer: &mut Writer<'_>) {
-    let (throttle_ms, generation, member_count) = (0, -1, 0);
     if version >= 2 {
+        let throttle_ms = 0;
         writer.i32(throttle_ms);
     }
     writer.i16(GROUP_AUTHORIZATION_FAILED);
+
+    let generation = -1;
     writer.i32(generation);
-    // The protocol name, the leader and the member ID.
-    (0..3).for_each(|_| writer.string(""));
+    for _field in ["protocol name", "leader", "member ID"] {
+        writer.string("");
+    }
+    let member_count = 0;
     writer.i32(member_count);
 }

@@ -31,6 +31,7 @@ impl<'a> Request<'a> {
         if version >= 2 {
             let _isolation_level = reader.i8()?;
         }
+
         let topics = reader.array(6, |reader| {
             let name = reader.string()?;
             let partitions = reader.array(12, |reader| {
@@ -54,8 +55,10 @@ impl<'a> Request<'a> {
         mut find: impl FnMut(&str, i32, i64) -> Result<i64, ErrorCode>,
     ) {
         if version >= 2 {
-            writer.i32(0);
+            let throttle_ms = 0;
+            writer.i32(throttle_ms);
         }
+
         writer.array(&self.topics, |writer, topic| {
             writer.string(topic.name);
             writer.array(&topic.partitions, |writer, (index, time)| {

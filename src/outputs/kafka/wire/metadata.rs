@@ -28,14 +28,17 @@ impl<'a> Request<'a> {
             }),
             None => writer.length(if version == 0 { Some(0) } else { None }),
         }
+
         if version >= 4 {
             writer.bool(self.allow_auto_topic_creation);
         }
         if (8..=10).contains(&version) {
-            writer.bool(false);
+            let include_cluster_operations = false;
+            writer.bool(include_cluster_operations);
         }
         if version >= 8 {
-            writer.bool(false);
+            let include_topic_operations = false;
+            writer.bool(include_topic_operations);
         }
         writer.no_tags();
     }
@@ -54,12 +57,13 @@ impl<'a> Request<'a> {
         if version == 0 {
             topics = topics.filter(|topics| !topics.is_empty());
         }
+
         let allow_auto_topic_creation = if version >= 4 { reader.bool()? } else { true };
         if (8..=10).contains(&version) {
-            reader.bool()?;
+            let _include_cluster_operations = reader.bool()?;
         }
         if version >= 8 {
-            reader.bool()?;
+            let _include_topic_operations = reader.bool()?;
         }
         reader.skip_tags()?;
         reader.finish()?;
@@ -168,7 +172,7 @@ impl<'a> Response<'a> {
             error: if version >= 13 { reader.i16()?.into() } else { ErrorCode::None },
         };
         if (8..=10).contains(&version) {
-            reader.i32()?;
+            let _cluster_operations = reader.i32()?;
         }
         reader.skip_tags()?;
         // Trailing bytes are ignored, as in Java's client. librdkafka's mock cluster sends one.
@@ -226,7 +230,7 @@ impl<'a> Topic<'a> {
         let is_internal = if version >= 1 { reader.bool()? } else { false };
         let partitions = reader.array(18, |reader| Partition::decode(version, reader))?;
         if version >= 8 {
-            reader.i32()?;
+            let _topic_operations = reader.i32()?;
         }
         reader.skip_tags()?;
         Ok(Self { error, name, id, is_internal, partitions })

@@ -48,9 +48,11 @@ impl RequestHead<'_> {
             client_id: Some(self.client_id),
         }
         .encode(&mut writer);
-        writer.nullable_string(None);
+        let transactional_id = None;
+        writer.nullable_string(transactional_id);
         writer.i16(self.acks);
         writer.i32(self.timeout_ms);
+
         let topics = self.batches.chunk_by(|one, next| one.topic == next.topic);
         writer.length(Some(topics.clone().count()));
         let mut positions = Vec::with_capacity(self.batches.len());
@@ -60,6 +62,7 @@ impl RequestHead<'_> {
                 writer.no_tags();
                 writer.no_tags();
             }
+
             writer.string(batches[0].topic);
             writer.length(Some(batches.len()));
             for (index, batch) in batches.iter().enumerate() {
@@ -71,6 +74,7 @@ impl RequestHead<'_> {
                 positions.push(writer.position());
             }
         }
+
         let bytes: u64 = self.batches.iter().map(|batch| u64::from(batch.batch_bytes)).sum();
         writer.finish(bytes + request_tail(version).len() as u64)?;
         Ok(positions)
@@ -246,6 +250,7 @@ impl<'a> Response<'a> {
             throttle_ms: reader.i32()?,
             node_endpoints: Vec::new(),
         };
+
         reader.tags(|tag, value| {
             if version >= 10 && tag == NODE_ENDPOINTS_TAG {
                 response.node_endpoints = value.array(11, NodeEndpoint::decode)?;
@@ -289,6 +294,7 @@ impl<'a> PartitionOutcome<'a> {
             });
             writer.nullable_string(self.error_message);
         }
+
         match self.current_leader {
             Some(leader) if version >= 10 => writer.one_tag(CURRENT_LEADER_TAG, |writer| {
                 writer.i32(leader.leader_id);
@@ -315,6 +321,7 @@ impl<'a> PartitionOutcome<'a> {
             })?;
             outcome.error_message = reader.nullable_string()?;
         }
+
         reader.tags(|tag, value| {
             if version >= 10 && tag == CURRENT_LEADER_TAG {
                 outcome.current_leader =

@@ -188,6 +188,7 @@ impl<'a> Writer<'a> {
             Writer { out: &mut bytes, frame_start: 0, flexible: true, failed: self.failed };
         value(&mut inner);
         self.failed = inner.failed;
+
         self.uvarint(1);
         self.uvarint(tag);
         match u32::try_from(bytes.len()) {

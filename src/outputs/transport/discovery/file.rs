@@ -32,6 +32,7 @@ impl HostSource for FileSource {
         let path = self.path.display().to_string();
         let bytes = private_file::read(&self.path)?;
         let text = String::from_utf8_lossy(&bytes);
+
         let mut hosts = Hosts::new();
         for (index, line) in text.lines().enumerate() {
             let listed = line.split('#').next().unwrap_or_default();

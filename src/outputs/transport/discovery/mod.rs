@@ -140,19 +140,22 @@ fn poll_source(
     loop {
         let answer = source.hosts();
         let skipped = source.skipped();
+
         let mut state = shared.state.lock();
-        state.last_failure = None;
-        match answer {
+        state.last_failure = match answer {
             Ok(hosts) if hosts != known => {
                 known.clone_from(&hosts);
                 state.found = Some(hosts);
                 waker.wake();
+                skipped
             }
-            Ok(_unchanged) => {}
-            Err(failure) => state.last_failure = Some(failure),
+            Ok(_unchanged) => skipped,
+            Err(failure) => Some(failure),
+        };
+        if state.last_failure.is_some() {
+            state.failures += 1;
         }
-        state.last_failure = state.last_failure.take().or(skipped);
-        state.failures += u64::from(state.last_failure.is_some());
+
         let state = shared.stopped.wait_timeout_while(state, interval, |state| !state.is_stopped);
         if state.is_stopped {
             return;

@@ -68,6 +68,7 @@ impl SrvSource {
                     ClientConfig::with_nameserver(server).set_query_lifetime(ANSWER_TIMEOUT);
                 let answer = Client::new(client)
                     .and_then(|mut client| client.query_rrset::<Srv>(&name, Class::IN));
+
                 let error = match answer {
                     Ok(records) => return Ok(records.rdata),
                     Err(error) => error,
@@ -78,6 +79,7 @@ impl SrvSource {
                 }
             }
         }
+
         let reason = reason.unwrap_or_default();
         Err(DiscoveryError::Refused { place: name.to_owned(), reason })
     }
@@ -100,11 +102,13 @@ fn search_names(config: &Config, name: &str) -> Vec<String> {
     if name.ends_with('.') {
         return vec![whole];
     }
+
     let mut domains: Vec<String> = config.get_last_search_or_domain().cloned().collect();
     if domains.is_empty() {
         let host = own_name().unwrap_or_default();
         domains.extend(host.split_once('.').map(|(_, domain)| domain.to_owned()));
     }
+
     let domains = domains.iter().map(|domain| domain.trim_matches('.'));
     let completed = domains.filter(|domain| !domain.is_empty());
     let mut names: Vec<String> = completed.map(|domain| format!("{name}.{domain}")).collect();
@@ -125,10 +129,12 @@ fn best_targets(records: &[Srv]) -> Hosts {
             by_priority.get_or_insert_default(record.priority).push((name, record.port));
         }
     }
-    let is_reached = |hosts: &Hosts| hosts.iter().any(is_reachable);
+
     // With a single priority there is no choice, so nothing is probed.
-    let reached = (by_priority.len() > 1).then(|| by_priority.values().position(is_reached));
-    by_priority.into_values().nth(reached.flatten().unwrap_or(0)).unwrap_or_default()
+    let is_reached = |hosts: &Hosts| hosts.iter().any(is_reachable);
+    let reached =
+        if by_priority.len() > 1 { by_priority.values().position(is_reached) } else { None };
+    by_priority.into_values().nth(reached.unwrap_or(0)).unwrap_or_default()
 }
 
 fn is_reachable((name, port): &(String, u16)) -> bool {

@@ -69,6 +69,7 @@ impl ZooKeeperSource {
             let place = self.path.clone();
             return Err(DiscoveryError::TooMany { place, given: names.len() });
         }
+
         let mut hosts = Hosts::new();
         for name in names {
             let path = format!("{}/{name}", self.path);
@@ -78,6 +79,7 @@ impl ZooKeeperSource {
                 Err(Error::NoNode) => continue,
                 Err(error) => return Err(self.refused(error)),
             };
+
             let data = String::from_utf8_lossy(&data);
             let place = if data.trim().is_empty() { name.as_str() } else { data.trim() };
             let host = parse_host(place, self.port)
@@ -99,6 +101,7 @@ impl HostSource for ZooKeeperSource {
                     .await
             })?,
         };
+
         // After an error the client is dropped, because its session may have expired.
         let hosts = self.children(&client)?;
         self.client = Some(client);

@@ -73,6 +73,7 @@ impl Acceptor {
             ));
         };
         let own = SingleCertAndKey::from(identity::parse(identity)?);
+
         let builder = ServerConfig::builder_with_provider(provider.clone())
             .with_safe_default_protocol_versions()
             .map_err(|error| TlsError::unusable("TLS provider")(error.to_string()))?;
@@ -86,6 +87,7 @@ impl Acceptor {
             }
             None => builder.with_no_client_auth(),
         };
+
         let mut config = builder.with_cert_resolver(Arc::new(own));
         config.session_storage = Arc::new(NoServerSessionStorage {});
         config.send_tls13_tickets = 0;

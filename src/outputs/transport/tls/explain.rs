@@ -17,6 +17,7 @@ pub(super) fn explain(error: &Error, is_client: bool) -> String {
     if let Some(defect) = defect::of(error) {
         return format!("TLS: invalid peer certificate: {defect}");
     }
+
     let text = match error {
         Error::InvalidCertificate(error) => {
             return format!("TLS: invalid peer certificate: {}", certificate(error, is_client));

@@ -14,11 +14,12 @@ use crate::outputs::transport::tls::{AUTHORITIES, CERTIFICATE, KEY, TlsError};
 ///
 /// ```
 /// # #[cfg(feature = "receiver")] {
-/// # use logdrive::receiver::*;
-/// # fn example(mut options: Options) -> Result<(), Box<dyn std::error::Error>> {
+/// use logdrive::receiver::{Options, TlsFiles};
+///
+/// let mut options = Options::new(([127, 0, 0, 1], 9092).into(), "logs");
 /// let identity = Some(("server.pem".into(), "server.key".into()));
 /// options.tls = Some(TlsFiles { identity, authorities: None });
-/// # Ok(()) } }
+/// # }
 /// ```
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Files {

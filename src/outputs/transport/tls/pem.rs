@@ -20,18 +20,19 @@ pub(super) const DAMAGED: &str =
 /// Returns all certificates in a file, and fails if there are none.
 pub(super) fn certificates(file: &[u8]) -> Result<Vec<CertificateDer<'static>>, &'static str> {
     if file.first() == Some(&SEQUENCE) {
-        return match is_pkcs12(file) {
-            true => {
-                Err("it is PKCS#12; convert it with `openssl pkcs12 -in FILE -nokeys -out NEW`")
-            }
-            false => Ok(vec![CertificateDer::from(file.to_vec())]),
-        };
+        if is_pkcs12(file) {
+            return Err(
+                "it is PKCS#12; convert it with `openssl pkcs12 -in FILE -nokeys -out NEW`",
+            );
+        }
+        return Ok(vec![CertificateDer::from(file.to_vec())]);
     }
     if is_java_store(file) {
         return Err(
             "it is a Java key store; convert it with `keytool -list -rfc -keystore FILE > NEW`",
         );
     }
+
     let found: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&trim_lines(file)).collect();
     match found {
         Ok(found) if !found.is_empty() => Ok(found),
@@ -71,6 +72,7 @@ pub(super) fn key(file: &[u8]) -> Result<PrivateKeyDer<'static>, &'static str> {
     if holds(file, "ENCRYPTED") {
         return Err("it is encrypted; decrypt it with `openssl pkey -in FILE -out NEW`");
     }
+
     // The parser's error is discarded, because it could quote the key.
     PrivateKeyDer::from_pem_slice(&trim_lines(file))
         .map_err(|_| "it contains no PKCS#8, PKCS#1 or SEC1 key")

@@ -134,6 +134,7 @@ impl Session {
             }
             Some(_) => {}
         }
+
         if let Err(error) = self.tls.process_new_packets() {
             // Try to send the alert that explains the failure. The connection ends either way.
             let _ended_anyway = self.flush(stream);

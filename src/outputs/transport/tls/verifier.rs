@@ -83,9 +83,10 @@ impl Verifier {
         let issuers = if is_pinned { Vec::new() } else { self.signers(&leaf, presented)? };
 
         if self.verification != Verification::WithoutName {
-            match leaf.has_alternative_names() {
-                true => check_alternative_names(presented)?,
-                false => leaf.check_common_name(presented.name)?,
+            if leaf.has_alternative_names() {
+                check_alternative_names(presented)?;
+            } else {
+                leaf.check_common_name(presented.name)?;
             }
         }
         leaf.check_as_server(presented.now)?;
@@ -110,10 +111,8 @@ impl Verifier {
         leaf: &Certificate,
         presented: &Presented<'_>,
     ) -> Result<Vec<Certificate>, Error> {
-        let mut chain = match leaf.is_version_1() {
-            true => Vec::new(),
-            false => self.intermediates_on_path(presented)?,
-        };
+        let mut chain =
+            if leaf.is_version_1() { Vec::new() } else { self.intermediates_on_path(presented)? };
 
         let top = chain.last().unwrap_or(leaf);
         let trusted = self.bundle.issuers(top, presented.now);

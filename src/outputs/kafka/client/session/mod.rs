@@ -197,9 +197,10 @@ impl Session {
     pub(crate) fn new(options: SessionOptions, now: Moment) -> Result<Self, EncodeError> {
         let mut session = Self {
             frames: FrameBuffer::new(options.frame_bytes_max),
-            next_correlation_id: match options.accepts_notices {
-                true => notice::FIRST_CORRELATION_ID,
-                false => 0,
+            next_correlation_id: if options.accepts_notices {
+                notice::FIRST_CORRELATION_ID
+            } else {
+                0
             },
             has_notice: false,
             options,
@@ -215,6 +216,7 @@ impl Session {
             expires_at: None,
             spare_heads: Vec::new(),
         };
+
         let version = if session.options.uses_api_versions_v0 { 0 } else { versions::API_VERSIONS };
         session.request_versions(now, version)?;
         Ok(session)
@@ -225,6 +227,7 @@ impl Session {
         self.check_alive()?;
         self.unmute(now);
         self.close_request();
+
         let mut frames = std::mem::replace(&mut self.frames, FrameBuffer::new(0));
         frames.push(bytes);
         let outcome = self.handle_frames(now, &mut frames);
@@ -237,12 +240,14 @@ impl Session {
     pub(crate) fn handle_timeout(&mut self, now: Moment) -> Result<(), SessionError> {
         self.check_alive()?;
         self.unmute(now);
+
         let oldest = [self.unanswered.front(), self.unwritten.front()];
         let overdue = oldest.into_iter().flatten().find(|request| request.deadline <= now);
         if let Some(api) = overdue.map(|request| request.kind.api()) {
             let timeout = self.options.request_timeout;
             return Err(self.end(SessionError::RequestTimedOut { api, timeout }));
         }
+
         if self.exchange_poll_at().is_some() {
             self.poll_exchange(now).map_err(|error| self.end(error))?;
         }
@@ -350,10 +355,15 @@ impl Session {
         if queued + 1 < small_requests_max || self.fits(topic, partition, bytes) {
             return true;
         }
-        let (count, bytes) = self
-            .produce_requests()
-            .fold((0, 0), |(count, bytes), it| (count + 1, bytes + it.bytes()));
-        count < (small_requests_max + 2 * bytes / request_bytes_max).min(REQUESTS_MAX / 2)
+
+        let mut requests = 0;
+        let mut bytes_in_flight = 0;
+        for request in self.produce_requests() {
+            requests += 1;
+            bytes_in_flight += request.bytes();
+        }
+        let requests_max = small_requests_max + 2 * bytes_in_flight / request_bytes_max;
+        requests < requests_max.min(REQUESTS_MAX / 2)
     }
 
     fn fits(&self, topic: &str, partition: i32, bytes: usize) -> bool {
@@ -379,13 +389,17 @@ impl Session {
             self.close_request();
         }
         self.accept_command(now)?;
+
         // Checked now, so that one batch cannot fail a request that it shares.
-        i16::try_from(batch.topic.len())
-            .map_err(|_| EncodeError::FieldTooLong(batch.topic.len()))?;
+        if i16::try_from(batch.topic.len()).is_err() {
+            return Err(EncodeError::FieldTooLong(batch.topic.len()).into());
+        }
         if bytes > BATCH_BYTES_MAX {
             return Err(EncodeError::FrameTooLong(bytes as u64).into());
         }
-        self.open.get_or_insert_with(|| (now, Batches::default())).1.push(&batch);
+
+        let (_, batches) = self.open.get_or_insert_with(|| (now, Batches::default()));
+        batches.push(&batch);
         Ok(())
     }
 
@@ -405,6 +419,7 @@ impl Session {
     pub(crate) fn poll_transmit(&mut self) -> Option<Transmit> {
         self.check_alive().ok()?;
         self.close_request();
+
         // A throttle does not interrupt a request.
         let may_go = |(id, _): &mut (i32, _)| {
             self.throttled_until.is_none() || self.transmitted == Some(*id)
@@ -535,6 +550,7 @@ impl Session {
         body: impl FnOnce(&mut Writer<'_>),
     ) -> Result<(), EncodeError> {
         self.close_request();
+
         let mut head = self.spare_heads.pop().unwrap_or_default();
         let mut writer = Writer::frame(&mut head);
         RequestHeader {
@@ -546,6 +562,7 @@ impl Session {
         .encode(&mut writer);
         body(&mut writer);
         writer.finish(0)?;
+
         self.enqueue(now, version, kind, vec![Transmit { head, batch: None, tail: &[] }]);
         Ok(())
     }
@@ -557,6 +574,7 @@ impl Session {
         self.next_correlation_id = correlation_id.wrapping_add(1);
         let start = self.throttled_until.map_or(now, |until| until.max(now));
         let deadline = start.after(self.options.request_timeout + self.extra_timeout);
+
         let unconfirmed = kind.batches().is_some() && self.options.acks == Acks::None;
         let request = Request { correlation_id, version, deadline, kind };
         if unconfirmed {
@@ -578,6 +596,7 @@ impl Session {
                 self.events.push_back(Event::Held);
                 continue;
             }
+
             let mut reader = Reader::new(frame);
             let request = self.match_request(&mut reader)?;
             if let Err(error) = self.handle_answer(now, &request, &mut reader) {
@@ -595,6 +614,7 @@ impl Session {
     fn match_request(&mut self, reader: &mut Reader<'_>) -> Result<Request, SessionError> {
         let received =
             header::decode_correlation_id(reader).map_err(|_| SessionError::NoCorrelationId)?;
+
         let is_sent = self.outbox.iter().all(|(id, _)| *id != received);
         let position = self.unanswered.iter().position(|it| it.correlation_id == received);
         let position = position.filter(|position| is_sent && (*position == 0 || self.has_notice));
@@ -611,9 +631,11 @@ impl Session {
         request: &Request,
         reader: &mut Reader<'_>,
     ) -> Result<(), SessionError> {
-        let (api, version) = (request.kind.api(), request.version);
+        let api = request.kind.api();
+        let version = request.version;
         let malformed = malformed(api);
         header::skip_response_tags(reader, api, version).map_err(malformed)?;
+
         match &request.kind {
             Kind::ApiVersions => {
                 let response =
@@ -718,6 +740,7 @@ impl Session {
         if throttle.is_zero() || !versions::client_throttles(api, version) {
             return throttle;
         }
+
         let until = now.after(throttle.min(THROTTLE_MAX));
         let until = self.throttled_until.map_or(until, |earlier| earlier.max(until));
         self.throttled_until = Some(until);
@@ -768,15 +791,18 @@ impl Session {
             self.events.push_back(Event::Ready);
             return Ok(());
         };
+
         let common =
             |api, ours| versions::highest_common(offered, api, ours).ok_or(SessionError::NoSasl);
         let handshake = common(ApiKey::SaslHandshake, SASL_HANDSHAKE)?;
         let authenticate = common(ApiKey::SaslAuthenticate, SASL_AUTHENTICATE)?;
+
         let Authentication { credentials, host, nonce, .. } = authentication;
         let mechanism = credentials.mechanism();
         let exchange = Exchange::start(credentials, nonce, host)?;
         let pending = Pending { versions, authenticate, exchange, wait: None };
         self.phase = Phase::Authenticating(Box::new(pending));
+
         let request = sasl_handshake::Request { mechanism };
         self.queue_request(now, handshake, Kind::SaslHandshake, |writer| request.encode(writer))?;
         Ok(())
@@ -824,6 +850,7 @@ impl Session {
             let reason = response.error_message.unwrap_or("no reason given");
             return Err(SessionError::AuthenticationFailed { reason: printable(reason) });
         }
+
         let Phase::Authenticating(pending) = &mut self.phase else { return Ok(()) };
         match pending.exchange.answer(response.message)? {
             Step::Send(message) => self.send_sasl(now, &message),

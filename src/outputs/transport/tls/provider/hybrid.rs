@@ -37,6 +37,7 @@ impl SupportedKxGroup for X25519MlKem768 {
         let key = key.try_into().map_err(|_| INVALID_SHARE)?;
         let key = EncapsulationKey::<MlKem768>::new(key).map_err(|_| INVALID_SHARE)?;
         let classical = X25519.start_and_complete(point)?;
+
         // `encapsulate` would draw the same randomness, but panic if the system has none.
         let mut randomness = Zeroizing::new(B32::default());
         Random.fill(&mut randomness)?;

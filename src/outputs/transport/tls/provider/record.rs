@@ -141,6 +141,7 @@ impl MessageEncrypter for Tls13 {
         let mut payload = PrefixedPayload::with_capacity(length);
         payload.extend_from_chunks(&record.payload);
         payload.extend_from_slice(&[u8::from(record.typ)]);
+
         let tag = self.0.seal(self.0.nonce(sequence), &make_tls13_aad(length), payload.as_mut())?;
         payload.extend_from_slice(tag.as_ref());
         // Every protected record has this type and version in its header.
@@ -163,6 +164,7 @@ impl MessageDecrypter for Tls13 {
         let [version_high, version_low] = u16::from(record.version).to_be_bytes();
         let [.., length_high, length_low] = record.payload.len().to_be_bytes();
         let header = [u8::from(record.typ), version_high, version_low, length_high, length_low];
+
         let length = self.0.open(self.0.nonce(sequence), &header, &mut record.payload)?;
         record.payload.truncate(length);
         record.into_tls13_unpadded_message()
@@ -186,6 +188,7 @@ impl MessageEncrypter for Tls12 {
         let mut payload = PrefixedPayload::with_capacity(self.encrypted_payload_len(length));
         payload.extend_from_slice(&nonce[NONCE_LEN - self.explicit_bytes..]);
         payload.extend_from_chunks(&record.payload);
+
         let aad = make_tls12_aad(sequence, record.typ, record.version, length);
         let tag = self.keys.seal(nonce, &aad, &mut payload.as_mut()[self.explicit_bytes..])?;
         payload.extend_from_slice(tag.as_ref());
@@ -207,6 +210,7 @@ impl MessageDecrypter for Tls12 {
         let Some(length) = record.payload.len().checked_sub(start + TAG_BYTES) else {
             return Err(Error::DecryptError);
         };
+
         let aad = make_tls12_aad(sequence, record.typ, record.version, length);
         let (explicit, sealed) = record.payload.split_at_mut(start);
         let mut nonce = self.keys.nonce(sequence);
