@@ -1,7 +1,8 @@
 //! Decides when credentials are fetched again.
 //!
-//! * Those with a lifetime are renewed after 75 to 80% of it, which is before a Kafka session that
-//!   depends on them is replaced. An explicit `credentials.reload_interval` can only shorten that.
+//! * Those with a lifetime are renewed by [`RENEWAL_SHARE`] of it, which is before a Kafka session
+//!   that depends on them is replaced. An explicit `credentials.reload_interval` can only shorten
+//!   that.
 //! * The others are fetched at each `credentials.reload_interval`.
 //! * A failure, or a server's refusal, brings the next attempt forward, with a backoff.
 //!

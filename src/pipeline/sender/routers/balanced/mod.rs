@@ -608,7 +608,7 @@ impl BalancedRouter {
             SendState { producer_id, epoch, base_sequence: next, ..SendState::default() };
         if let Some((frame, reader)) = frame.zip(cx.backlog.reader(spool)) {
             // The frame was unresolved when it was loaded a moment ago.
-            let _ = reader.save_send_state(frame, &send_state);
+            let _still_pending = reader.save_send_state(frame, &send_state);
         }
     }
 
