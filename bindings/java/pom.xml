@@ -7,7 +7,7 @@
   <artifactId>logdrive</artifactId>
   <version>0.2.3</version>
   <name>logdrive</name>
-  <description>Crash-safe, high-throughput log shipping: client, Logback and Log4j 2 appenders, java.util.logging handler</description>
+  <description>Crash-safe, high-throughput log shipping: client, Logback and Log4j 2 appenders, java.util.logging handler, Spring Boot integration</description>
   <licenses>
     <license><name>MIT</name></license>
     <license><name>Apache-2.0</name></license>
@@ -49,6 +49,19 @@
       <version>1.15.4</version>
       <scope>provided</scope>
       <optional>true</optional>
+    </dependency>
+    <dependency>
+      <groupId>org.springframework.boot</groupId>
+      <artifactId>spring-boot</artifactId>
+      <version>3.5.16</version>
+      <scope>provided</scope>
+      <optional>true</optional>
+    </dependency>
+    <dependency>
+      <groupId>io.opentelemetry</groupId>
+      <artifactId>opentelemetry-api</artifactId>
+      <version>1.68.0</version>
+      <scope>test</scope>
     </dependency>
     <dependency>
       <groupId>org.junit.jupiter</groupId>
@@ -122,6 +135,22 @@
             <configuration>
               <executable>${project.basedir}/native.sh</executable>
               <arguments><argument>${project.build.outputDirectory}</argument></arguments>
+            </configuration>
+          </execution>
+          <execution>
+            <id>spring-metadata</id>
+            <phase>generate-resources</phase>
+            <goals><goal>exec</goal></goals>
+            <configuration>
+              <!-- exec.skip leaves out only the native library. -->
+              <skip>false</skip>
+              <executable>${java.home}/bin/java</executable>
+              <arguments>
+                <argument>-XX:TieredStopAtLevel=1</argument>
+                <argument>${project.basedir}/src/build/SpringMetadata.java</argument>
+                <argument>${project.basedir}/../../docs/configuration.md</argument>
+                <argument>${project.build.outputDirectory}/META-INF/spring-configuration-metadata.json</argument>
+              </arguments>
             </configuration>
           </execution>
         </executions>

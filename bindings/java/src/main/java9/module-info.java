@@ -3,17 +3,23 @@
 module io.logdrive {
   requires static ch.qos.logback.classic;
   requires static ch.qos.logback.core;
+  requires static java.desktop;
   requires static java.logging;
   requires static micrometer.core;
   requires static org.apache.logging.log4j;
   requires static org.apache.logging.log4j.core;
   requires static org.slf4j;
+  requires static spring.beans;
+  requires static spring.boot;
+  requires static spring.context;
+  requires static spring.core;
 
   exports io.logdrive;
   exports io.logdrive.jul;
   exports io.logdrive.log4j2;
   exports io.logdrive.logback;
   exports io.logdrive.micrometer;
+  exports io.logdrive.spring;
 
   // Log4j sets the fields of the appender's builder.
   opens io.logdrive.log4j2;

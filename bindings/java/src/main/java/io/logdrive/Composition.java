@@ -3,6 +3,8 @@ package io.logdrive;
 import java.nio.charset.Charset;
 import java.nio.charset.StandardCharsets;
 import java.util.Arrays;
+import java.util.LinkedHashMap;
+import java.util.Map;
 
 /**
  * For adapters: describes how records are made of constant text and a call's values. The parts of the
@@ -13,6 +15,9 @@ public final class Composition {
   private final Fields parts = new Fields();
   /** The constant text since the latest other part. */
   private final StringBuilder pending = new StringBuilder();
+
+  /** By name, the index of the value of each attribute that follows all other parts. */
+  private final Map<String, Integer> lastAttributes = new LinkedHashMap<>();
 
   private final Charset charset;
   private int count;
@@ -66,6 +71,11 @@ public final class Composition {
     return this;
   }
 
+  /** Declares the next value, a string, as an attribute that follows all other parts, even the end of a line. */
+  public void declareLastAttribute(String name) {
+    lastAttributes.put(name, declare(false));
+  }
+
   private void endText() {
     if (pending.length() > 0) {
       byte[] bytes = pending.toString().getBytes(charset);
@@ -105,6 +115,7 @@ public final class Composition {
   }
 
   private long register(byte[] end) {
+    lastAttributes.forEach((name, index) -> attribute(name).value(index));
     endText();
     return Native.registerComposed(count, integers, Arrays.copyOf(parts.bytes, parts.length), end);
   }

@@ -18,6 +18,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.atomic.AtomicReference;
 import java.util.function.Consumer;
 
@@ -40,6 +41,9 @@ import java.util.function.Consumer;
  *       of a {@code Map} that is logged as Log4j's message. In Logback, also Logstash's
  *       {@code Markers.append}, {@code appendEntries}, {@code appendRaw} and {@code defer}, and the
  *       {@code StructuredArguments} that correspond to them.
+ *   <li>{@code trace_id}, {@code span_id}: OpenTelemetry's current span, if the MDC has no trace ID and the
+ *       event has passed no queue. With a formatter, typed formats get these or the MDC's IDs, and no other
+ *       attribute.
  *   <li>{@code markers}, {@code ndc}: Other markers and the context stack, as strings.
  *   <li>{@code attributes.omitted}: The number of attributes beyond the limit of 63.
  * </ul>
@@ -84,6 +88,10 @@ public final class AppenderCore {
   static final String EXCEPTION_MESSAGE = "exception.message";
   static final String EXCEPTION_TRACE = "exception.stacktrace";
 
+  /** The cores of the appenders that are running, oldest first. */
+  private static final List<AppenderCore> RUNNING = new CopyOnWriteArrayList<>();
+
+  private final String url;
   private final Lease lease;
   private final Client client;
   private final Logger logger;
@@ -105,7 +113,8 @@ public final class AppenderCore {
   /** Null unless a footer is due. */
   private Margins margins;
 
-  private AppenderCore(Lease lease) {
+  private AppenderCore(String url, Lease lease) {
+    this.url = url;
     sites = new Sites<>(this::atSite);
     site = null;
     statement = null;
@@ -122,6 +131,7 @@ public final class AppenderCore {
     this.statement = statement;
     this.site = site;
     this.logger = logger;
+    url = original.url;
     lease = original.lease;
     client = original.client;
     buffers = original.buffers;
@@ -157,7 +167,21 @@ public final class AppenderCore {
     }
     Margins known = margins == null ? Margins.UNKNOWN : margins;
     String topic = stream == null || stream.isEmpty() ? null : stream;
-    return new AppenderCore(Lease.take(all, topic, margins != null, known.header(warnings), known.footer(warnings), warnings));
+    Lease lease = Lease.take(all, topic, margins != null, known.header(warnings), known.footer(warnings), warnings);
+
+    AppenderCore core = new AppenderCore(url == null ? Environment.variable("LOGDRIVE_URL") : url, lease);
+    RUNNING.add(core);
+    return core;
+  }
+
+  /** Returns the cores that have been opened, and neither closed nor released, oldest first. */
+  public static List<AppenderCore> running() {
+    return new ArrayList<>(RUNNING);
+  }
+
+  /** Returns the appender's URL, or else that of the environment, which may be empty. */
+  public String url() {
+    return url;
   }
 
   /** The client behind it. */
@@ -341,6 +365,7 @@ public final class AppenderCore {
    * @return a report if a destination cannot be reached, otherwise null
    */
   public String close() {
+    RUNNING.remove(this);
     control(null);
     endLines();
     if (lease.release(true)) {
@@ -359,6 +384,7 @@ public final class AppenderCore {
 
   /** Releases the client, and waits only to write a footer. Delivery continues in the background. */
   public void release() {
+    RUNNING.remove(this);
     control(null);
     endLines();
     lease.release(false);

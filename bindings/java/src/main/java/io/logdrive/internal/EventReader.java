@@ -5,7 +5,7 @@ package io.logdrive.internal;
  *
  * @param <E> the event type
  */
-public interface EventReader<E> {
+public interface EventReader<E> extends TraceIds.Source<E> {
   /** May return null. */
   String loggerName(E event);
 

@@ -30,6 +30,7 @@ final class JbossRecord {
   private final Method setMdc;
   private final Method message;
   private final Method mdc;
+  private final Method mdcEntry;
   private final Method ndc;
   private final Method thread;
   private final Method file;
@@ -41,6 +42,7 @@ final class JbossRecord {
       setMdc = type.getMethod("setMdc", Map.class);
       message = type.getMethod("getFormattedMessage");
       mdc = type.getMethod("getMdcCopy");
+      mdcEntry = type.getMethod("getMdc", String.class);
       ndc = type.getMethod("getNdc");
       thread = type.getMethod("getThreadName");
       file = type.getMethod("getSourceFileName");
@@ -71,6 +73,15 @@ final class JbossRecord {
     LogRecord copy = (LogRecord) copier.newInstance(record);
     setMdc.invoke(copy, context);
     return copy;
+  }
+
+  /** Returns an entry of the MDC, or null. */
+  Object contextValue(LogRecord record, String name) {
+    try {
+      return mdcEntry.invoke(record, name);
+    } catch (ReflectiveOperationException failed) {
+      throw new IllegalStateException(failed);
+    }
   }
 
   String threadName(LogRecord record) throws ReflectiveOperationException {

@@ -223,10 +223,14 @@ public final class LogdriveHandler extends Handler {
       if (jboss != null && !isAutoFlushed) {
         isAutoFlushed = true;
       }
+
+      buffer.traceIds.read(open.client(), RecordContext.SOURCE, record, formatter != null);
+      Attributes attributes = buffer.withTraceIds();
       Code code =
           formatter == null
-              ? open.log(severity, null, text(record, jboss), describe(record, jboss, time, open, buffer.attributes))
-              : open.log(severity, null, line(formatter, record, jboss, open), bytes.charset, buffer.attributes, null);
+              ? open.log(severity, null, text(record, jboss), describe(record, jboss, time, open, attributes))
+              : open.log(severity, null, line(formatter, record, jboss, open), bytes.charset, attributes, null);
+
       // Closed meanwhile by the JVM's hook: nobody's error.
       String report = code == Code.CLOSED ? null : open.report(code);
       if (report != null) {

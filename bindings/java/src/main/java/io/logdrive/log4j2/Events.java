@@ -37,6 +37,16 @@ final class Events implements EventReader<LogEvent> {
     return event.getContextData() != null && !event.getContextData().isEmpty();
   }
 
+  @Override
+  public Object contextValue(LogEvent event, String name) {
+    return event.getContextData() == null ? null : event.getContextData().getValue(name);
+  }
+
+  @Override
+  public boolean isOfCurrentThread(LogEvent event) {
+    return event.getThreadId() == Thread.currentThread().getId();
+  }
+
   /** A deserialized event has only the proxy. */
   @Override
   @SuppressWarnings("deprecation")

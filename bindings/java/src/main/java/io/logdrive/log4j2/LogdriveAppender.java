@@ -40,8 +40,8 @@ import org.apache.logging.log4j.message.ObjectMessage;
  * A Log4j 2 appender. It copies each event on the calling thread, so reusable events are safe.
  *
  * <p>The logger, thread, time, throwable, context, markers and {@link MapMessage} fields become
- * attributes. With a layout, only the layout's output is sent. Set client options with {@code
- * <Property name="linger">5ms</Property>}.
+ * attributes. With a layout, only its output is sent, and in typed formats the trace IDs. Set client
+ * options with {@code <Property name="linger">5ms</Property>}.
  *
  * <p>Oversized events are truncated. Outages and losses are reported to the status logger. With
  * {@code ignoreExceptions="false"}, a refused record throws.
@@ -116,6 +116,8 @@ public final class LogdriveAppender extends AbstractAppender {
     Instant instant = event.getInstant();
     long time = AppenderCore.nanos(instant.getEpochSecond(), instant.getNanoOfSecond());
     try (EventBuffer buffer = core.buffer(time)) {
+      buffer.traceIds.read(core.client(), Events.READER, event, layout != null);
+
       if (layout == null) {
         Code code = time > 0 && isPlain(event, buffer) ? records.log(core, severity, key, event, Messages.unformatted(event), buffer) : null;
         return code != null ? code : log(event, severity, key, describe(event, time, core, buffer), core, buffer.text);
@@ -130,7 +132,7 @@ public final class LogdriveAppender extends AbstractAppender {
       }
       Charset charset = layout instanceof StringLayout ? ((StringLayout) layout).getCharset() : null;
       byte[] output = layout.toByteArray(shown);
-      return core.log(severity, key, isSearched ? masking.finish(output, charset) : output, charset, buffer.attributes, context);
+      return core.log(severity, key, isSearched ? masking.finish(output, charset) : output, charset, buffer.withTraceIds(), context);
     } catch (RuntimeException | Error defect) {
       // Log4j reports it, according to ignoreExceptions.
       core.countFailure();
@@ -219,6 +221,8 @@ public final class LogdriveAppender extends AbstractAppender {
     if (event.getThrown() != null) {
       AppenderCore.exception(attributes, event.getThrown());
     }
+    buffer.traceIds.addTo(attributes);
+
     ContextData.put(event.getContextData(), buffer);
     if (event.getContextStack() != null && event.getContextStack().getDepth() > 0) {
       attributes.put("ndc", event.getContextStack().asList().toString());

@@ -10,6 +10,7 @@ import io.logdrive.internal.ThrownChain;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
+import org.slf4j.event.KeyValuePair;
 
 /** Reads Logback's events. */
 final class Events implements EventReader<ILoggingEvent> {
@@ -44,6 +45,27 @@ final class Events implements EventReader<ILoggingEvent> {
   public boolean hasContext(ILoggingEvent event) {
     Map<String, String> entries = event.getMDCPropertyMap();
     return entries != null && !entries.isEmpty();
+  }
+
+  /** A key-value counts as an entry. */
+  @Override
+  public Object contextValue(ILoggingEvent event, String name) {
+    List<KeyValuePair> pairs = LogdriveAppender.IS_BEFORE_1_3 ? null : event.getKeyValuePairs();
+    for (int at = 0; pairs != null && at < pairs.size(); at++) {
+      if (name.equals(pairs.get(at).key)) {
+        return pairs.get(at).value;
+      }
+    }
+
+    Map<String, String> entries = event.getMDCPropertyMap();
+    return entries == null ? null : entries.get(name);
+  }
+
+  /** The event has only the thread's name. */
+  @Override
+  public boolean isOfCurrentThread(ILoggingEvent event) {
+    Thread current = Thread.currentThread();
+    return AppenderCore.threadName(current.getName(), current.getId()).equals(threadName(event));
   }
 
   @Override

@@ -3,18 +3,24 @@ package io.logdrive.micrometer;
 import io.logdrive.Client;
 import io.logdrive.DestinationHealth;
 import io.logdrive.Stats;
+import io.logdrive.internal.AppenderCore;
 import io.micrometer.core.instrument.FunctionCounter;
 import io.micrometer.core.instrument.Gauge;
 import io.micrometer.core.instrument.MeterRegistry;
 import io.micrometer.core.instrument.Tags;
 import io.micrometer.core.instrument.binder.MeterBinder;
+import java.util.Collections;
+import java.util.HashMap;
+import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.function.Supplier;
 import java.util.function.ToLongFunction;
+import java.util.stream.Collectors;
 
 /**
- * Publishes a client's metrics to Micrometer. In Spring Boot, declare it as a bean.
+ * Publishes a client's metrics to Micrometer. In Spring Boot, those of the appenders register themselves.
  *
  * <p>It publishes {@code logdrive.records.accepted}, {@code .delivered}, {@code .refused},
  * {@code .dropped} and {@code .stored}, {@code logdrive.receivers.connected} and
@@ -29,18 +35,38 @@ public final class LogdriveMetrics implements MeterBinder {
   private static final String DROPPED = "Accepted records that were lost";
   private static final String STORED = "Records awaiting acknowledgement";
 
-  private final Supplier<Client> client;
+  private final Supplier<Set<Client>> clients;
   private final Tags tags;
 
+  /** Creates a binder for the clients of all running appenders. Their counts are added up. */
+  public LogdriveMetrics() {
+    clients = LogdriveMetrics::ofAppenders;
+    tags = Tags.empty();
+  }
+
   /**
-   * Creates a binder.
+   * Creates a binder for one client.
    *
-   * @param client called on every read, so it can follow a reconfiguration; may return null
+   * @param client called on every read, so it can follow a reconfiguration. It may return null. Until it
+   *     has returned a client, the meters are those of the appenders, since a wrapper can hide one from a lookup.
    * @param tags alternating names and values, added to every meter
    */
   public LogdriveMetrics(Supplier<Client> client, String... tags) {
-    this.client = client;
+    AtomicBoolean wasFound = new AtomicBoolean();
+    clients =
+        () -> {
+          Client current = client.get();
+          if (current == null) {
+            return wasFound.get() ? Collections.emptySet() : ofAppenders();
+          }
+          wasFound.set(true);
+          return Collections.singleton(current);
+        };
     this.tags = Tags.of(tags);
+  }
+
+  private static Set<Client> ofAppenders() {
+    return AppenderCore.running().stream().map(AppenderCore::client).collect(Collectors.toSet());
   }
 
   @Override
@@ -52,20 +78,21 @@ public final class LogdriveMetrics implements MeterBinder {
     main.counter("records.dropped", DROPPED, it -> it.latestStats().lostTotal());
     main.gauge("records.stored", STORED, it -> it.stats().stored());
     main.gauge("receivers.connected", "Connected receivers or brokers", it -> it.stats().value("receivers_connected"));
-    main.gauge("crash.safe", "1 if accepted records survive a crash", it -> crashSafe(it.stats()));
+    main.gaugeOfAll("crash.safe", "1 if accepted records survive a crash", LogdriveMetrics::crashSafe);
 
     // A reconfiguration can add destinations, and Micrometer calls nothing but the meters.
     Set<String> bound = ConcurrentHashMap.newKeySet();
     main.gauge("destinations", "Configured destinations", it -> bindDestinations(registry, it, bound));
-    Client current;
+
+    Set<Client> current;
     try {
-      current = client.get();
+      current = clients.get();
     } catch (RuntimeException notReady) {
       // The supplier may depend on something that starts later. The gauge above catches up.
       return;
     }
-    if (current != null) {
-      bindDestinations(registry, current, bound);
+    for (Client each : current) {
+      bindDestinations(registry, each, bound);
     }
   }
 
@@ -91,9 +118,14 @@ public final class LogdriveMetrics implements MeterBinder {
     return current -> current.health().stream().filter(it -> it.name().equals(name)).mapToLong(metric).sum();
   }
 
-  private static long crashSafe(Stats stats) {
+  private static long crashSafe(Set<Client> current) {
+    boolean isSafe = !current.isEmpty() && current.stream().allMatch(client -> isCrashSafe(client.stats()));
+    return isSafe ? 1 : 0;
+  }
+
+  private static boolean isCrashSafe(Stats stats) {
     boolean isInMemory = stats.value("spool_memory_mode") + stats.value("arena_is_private") > 0;
-    return isInMemory || stats.instance().isEmpty() ? 0 : 1;
+    return !isInMemory && !stats.instance().isEmpty();
   }
 
   /** Registers meters with a common prefix and tags. */
@@ -111,43 +143,51 @@ public final class LogdriveMetrics implements MeterBinder {
     void counter(String name, String description, ToLongFunction<Client> metric) {
       Total total = new Total(metric);
       // Micrometer holds the object weakly, but the function strongly.
-      FunctionCounter.builder(prefix + name, total, ignored -> total.read(client.get()))
+      FunctionCounter.builder(prefix + name, total, ignored -> total.read(clients.get()))
           .description(description)
           .tags(tags)
           .register(registry);
     }
 
     void gauge(String name, String description, ToLongFunction<Client> metric) {
-      Supplier<Number> read =
-          () -> {
-            Client current = client.get();
-            return current == null ? 0 : metric.applyAsLong(current);
-          };
+      gaugeOfAll(name, description, current -> current.stream().mapToLong(metric).sum());
+    }
+
+    void gaugeOfAll(String name, String description, ToLongFunction<Set<Client>> metric) {
+      Supplier<Number> read = () -> metric.applyAsLong(clients.get());
       Gauge.builder(prefix + name, read).description(description).tags(tags).register(registry);
     }
   }
 
-  /** Keeps a counter monotonic when the client is closed or replaced. */
+  /** Keeps a counter monotonic when a client is closed or replaced. */
   private static final class Total {
     private final ToLongFunction<Client> metric;
-    private Client source;
+    /** The count of each client at the latest read. */
+    private final Map<Client, Long> latest = new HashMap<>();
+    /** The sum of the clients that have been replaced. */
     private long earlier;
-    private long latest;
 
     Total(ToLongFunction<Client> metric) {
       this.metric = metric;
     }
 
-    synchronized long read(Client current) {
-      if (source != null) {
-        latest = Math.max(latest, metric.applyAsLong(source));
+    synchronized long read(Set<Client> current) {
+      for (Client client : current) {
+        latest.putIfAbsent(client, 0L);
       }
-      if (current != null && current != source) {
-        source = current;
-        earlier += latest;
-        latest = metric.applyAsLong(current);
+      latest.replaceAll((client, count) -> Math.max(count, metric.applyAsLong(client)));
+      long total = earlier + sumOfLatest();
+
+      // A client that nothing has replaced may still be delivering its backlog.
+      if (!current.isEmpty()) {
+        latest.keySet().retainAll(current);
+        earlier = total - sumOfLatest();
       }
-      return earlier + latest;
+      return total;
+    }
+
+    private long sumOfLatest() {
+      return latest.values().stream().mapToLong(Long::longValue).sum();
     }
   }
 }

@@ -1,0 +1,115 @@
+package io.logdrive.spring;
+
+import ch.qos.logback.classic.Level;
+import ch.qos.logback.classic.Logger;
+import ch.qos.logback.classic.LoggerContext;
+import ch.qos.logback.classic.spi.LoggerContextListener;
+import ch.qos.logback.classic.turbo.TurboFilter;
+import ch.qos.logback.core.spi.FilterReply;
+import io.logdrive.Client;
+import io.logdrive.logback.LogdriveAppender;
+import java.util.Map;
+import org.slf4j.ILoggerFactory;
+import org.slf4j.LoggerFactory;
+import org.slf4j.Marker;
+
+/** Logback's root logger. */
+final class LogbackRoot implements RootLogger, LoggerContextListener {
+  private final LoggerContext context;
+  private final Logger root;
+  private final Runnable onReload;
+  /** Null until the first is attached. */
+  private volatile LogdriveAppender appender;
+
+  private LogbackRoot(LoggerContext context, Runnable onReload) {
+    this.context = context;
+    this.onReload = onReload;
+    root = context.getLogger(Logger.ROOT_LOGGER_NAME);
+  }
+
+  /** Returns null if SLF4J uses another framework. */
+  static RootLogger find(Runnable onReload) {
+    ILoggerFactory factory = LoggerFactory.getILoggerFactory();
+    return factory instanceof LoggerContext ? new LogbackRoot((LoggerContext) factory, onReload) : null;
+  }
+
+  @Override
+  public void attach(String url, Map<String, String> options) {
+    LogdriveAppender added = new LogdriveAppender();
+    added.setContext(context);
+    added.setName(APPENDER_NAME);
+    added.setUrl(url);
+    options.forEach((name, value) -> added.addOption(name + "=" + value));
+    added.start();
+    root.addAppender(added);
+
+    LogdriveAppender previous = appender;
+    appender = added;
+    if (previous != null) {
+      root.detachAppender(previous);
+      previous.stop();
+    }
+
+    listen();
+  }
+
+  /** Each reset removes the listener after it has called it. */
+  private void listen() {
+    context.removeListener(this);
+    context.addListener(this);
+  }
+
+  @Override
+  public boolean isAttached() {
+    return appender != null && appender.isStarted();
+  }
+
+  @Override
+  public Client latestClient() {
+    return appender == null ? null : appender.client();
+  }
+
+  @Override
+  public void onReset(LoggerContext reset) {
+    // A wrapper that has taken the appender from the root logger may not have stopped it.
+    appender.stop();
+    context.addTurboFilter(new ReloadWatch());
+  }
+
+  @Override
+  public boolean isResetResistant() {
+    return false;
+  }
+
+  @Override
+  public void onStart(LoggerContext started) {}
+
+  @Override
+  public void onStop(LoggerContext stopped) {}
+
+  @Override
+  public void onLevelChange(Logger logger, Level level) {}
+
+  /**
+   * Waits for the first log call after a new configuration has reached the root logger. Attaching in the
+   * reset would ship DEBUG records until then, and would open a client when Logback stops.
+   */
+  private final class ReloadWatch extends TurboFilter {
+    @Override
+    public FilterReply decide(Marker marker, Logger logger, Level level, String format, Object[] arguments, Throwable thrown) {
+      boolean isConfigured = root.getLevel() != Level.DEBUG || root.iteratorForAppenders().hasNext();
+      if (isConfigured) {
+        // Before the removal, so that other threads wait for the appender too.
+        onReload.run();
+        LogbackRoot.this.context.getTurboFilterList().remove(this);
+      }
+      return FilterReply.NEUTRAL;
+    }
+
+    /** Boot resets twice in a row, and only this call tells of the second reset. */
+    @Override
+    public void stop() {
+      listen();
+    }
+  }
+}

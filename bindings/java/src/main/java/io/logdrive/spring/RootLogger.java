@@ -1,0 +1,41 @@
+package io.logdrive.spring;
+
+import io.logdrive.Client;
+import java.util.Map;
+import org.springframework.util.ClassUtils;
+
+/** The root logger of the application's framework. Only {@link Attachment} calls it, under its lock. */
+interface RootLogger {
+  String APPENDER_NAME = "logdrive";
+
+  /**
+   * Prefers Logback, as Boot does. The class for a framework is loaded only if that is present.
+   *
+   * @param onReload runs when the framework has loaded a configuration that lacks the appender
+   * @throws UnavailableException if neither framework is in use
+   */
+  static RootLogger find(Runnable onReload) {
+    ClassLoader loader = RootLogger.class.getClassLoader();
+    RootLogger root = null;
+    if (ClassUtils.isPresent("ch.qos.logback.classic.LoggerContext", loader)) {
+      root = LogbackRoot.find(onReload);
+    }
+    if (root == null && ClassUtils.isPresent("org.apache.logging.log4j.core.LoggerContext", loader)) {
+      root = Log4jRoot.find(onReload);
+    }
+
+    if (root == null) {
+      throw new UnavailableException("logdrive.url needs Logback or Log4j 2");
+    }
+    return root;
+  }
+
+  /** Adds a new appender in place of the previous one. A null URL means that of the environment. */
+  void attach(String url, Map<String, String> options);
+
+  /** Returns whether the current configuration has the appender. */
+  boolean isAttached();
+
+  /** Returns the client of the latest appender, or null if that has stopped. */
+  Client latestClient();
+}

@@ -1,0 +1,266 @@
+package io.logdrive.spring;
+
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+
+import com.fasterxml.jackson.databind.JsonNode;
+import com.fasterxml.jackson.databind.ObjectMapper;
+import io.logdrive.support.Program;
+import io.logdrive.support.Receiver;
+import java.io.IOException;
+import java.io.UncheckedIOException;
+import java.net.URI;
+import java.net.http.HttpClient;
+import java.net.http.HttpRequest;
+import java.net.http.HttpResponse;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.util.ArrayList;
+import java.util.HashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.concurrent.TimeUnit;
+import java.util.regex.Matcher;
+import java.util.regex.Pattern;
+import java.util.stream.Stream;
+import org.junit.jupiter.api.AfterEach;
+import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Test;
+
+/** Runs the executable jar of src/test/spring/service against a receiver. .ci/java builds it and selects this class. */
+class SpringBootIT {
+  private static final String JAR = System.getProperty("service.jar");
+  /** "logback" or "log4j2". */
+  private static final String FRAMEWORK = System.getProperty("service.framework");
+
+  private static final long PATIENCE_SECONDS = 5 * Program.PATIENCE_SECONDS;
+  private static final Pattern ADDRESS = Pattern.compile("listening on ([\\d.:]+)\"");
+  private static final ObjectMapper JSON = new ObjectMapper();
+
+  private final Map<String, String> variables = new HashMap<>();
+  private Receiver receiver;
+  private Process process;
+  private String address;
+
+  @BeforeEach
+  void open() throws IOException {
+    receiver = new Receiver();
+  }
+
+  @AfterEach
+  void close() throws Exception {
+    process.destroyForcibly().waitFor();
+    receiver.close();
+  }
+
+  /** Arguments that start with -D go to the JVM. */
+  private void start(String main, String... arguments) throws IOException {
+    List<String> command = new ArrayList<>(List.of(Path.of(System.getProperty("java.home"), "bin", "java").toString()));
+    command.addAll(List.of("-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Dloader.main=" + main));
+    command.addAll(Stream.of(arguments).filter(it -> it.startsWith("-D")).toList());
+    command.addAll(List.of("-jar", JAR));
+    command.addAll(Stream.of(arguments).filter(it -> !it.startsWith("-D")).toList());
+
+    ProcessBuilder builder = new ProcessBuilder(command).directory(receiver.dir().toFile());
+    builder.redirectOutput(receiver.dir().resolve("stdout").toFile()).redirectError(receiver.dir().resolve("stderr").toFile());
+    builder.environment().putAll(variables);
+    process = builder.start();
+  }
+
+  private void awaitExit(int status) throws InterruptedException {
+    assertTrue(process.waitFor(PATIENCE_SECONDS, TimeUnit.SECONDS), this::output);
+    assertEquals(status, process.exitValue(), this::output);
+  }
+
+  private void awaitAddress() throws InterruptedException {
+    long end = System.nanoTime() + TimeUnit.SECONDS.toNanos(PATIENCE_SECONDS);
+    Matcher found = ADDRESS.matcher("");
+    while (!found.reset(read("stdout")).find()) {
+      assertFalse(process.waitFor(100, TimeUnit.MILLISECONDS) || System.nanoTime() > end, this::output);
+    }
+    address = found.group(1);
+  }
+
+  private String read(String file) {
+    try {
+      return Files.readString(receiver.dir().resolve(file));
+    } catch (IOException failed) {
+      throw new UncheckedIOException(failed);
+    }
+  }
+
+  private String output() {
+    return read("stdout") + read("stderr");
+  }
+
+  /** The messages on the console, which must still be in ECS. Log4j's status messages are there too. */
+  private List<String> console() throws IOException {
+    List<String> messages = new ArrayList<>();
+    for (String line : read("stdout").lines().filter(it -> it.startsWith("{")).toList()) {
+      messages.add(JSON.readTree(line).path("message").asText());
+    }
+    return messages;
+  }
+
+  private String request(String method, String path) throws IOException, InterruptedException {
+    HttpRequest request =
+        HttpRequest.newBuilder(URI.create("http://" + address + path))
+            .header("Content-Type", "application/json")
+            .method(method, HttpRequest.BodyPublishers.noBody())
+            .build();
+    HttpClient client = HttpClient.newBuilder().version(HttpClient.Version.HTTP_1_1).proxy(HttpClient.Builder.NO_PROXY).build();
+    HttpResponse<String> response = client.send(request, HttpResponse.BodyHandlers.ofString());
+    assertEquals(200, response.statusCode(), () -> response.body() + output());
+    return response.body();
+  }
+
+  private long meter(String name) throws IOException, InterruptedException {
+    return JSON.readTree(request("GET", "/actuator/metrics/logdrive." + name)).at("/measurements/0/value").asLong();
+  }
+
+  private void awaitDelivery() throws IOException, InterruptedException {
+    long end = System.nanoTime() + TimeUnit.SECONDS.toNanos(PATIENCE_SECONDS);
+    while (meter("records.delivered") < console().size()) {
+      assertFalse(process.waitFor(100, TimeUnit.MILLISECONDS) || System.nanoTime() > end, this::output);
+    }
+  }
+
+  private void assertReceiverHasTheConsole() throws IOException {
+    assertEquals(console().stream().sorted().toList(), receiver.texts().stream().sorted().toList());
+    receiver.verified();
+  }
+
+  private List<String> steps() throws IOException {
+    return receiver.texts().stream().filter(text -> text.startsWith("step: ")).sorted().toList();
+  }
+
+  @Test
+  void aServiceDeliversWhatItsConsoleShowsThroughAnOutage() throws Exception {
+    start("shop.Shop", "--spring.profiles.active=production", "--log.server=" + receiver.url());
+    awaitAddress();
+    request("GET", "/order/1");
+    assertEquals(console().size(), meter("records.accepted"));
+    assertEquals(1, meter("crash.safe"));
+    try (Stream<Path> spool = Files.walk(receiver.dir().resolve("spool"))) {
+      assertTrue(spool.anyMatch(path -> path.getFileName().toString().startsWith("shop")), "the name is the application's");
+    }
+
+    receiver.kill();
+    request("GET", "/order/2");
+    Program.await("a warning of the outage", () -> output().contains("cannot deliver"));
+    assertTrue(request("GET", "/actuator/health").contains("\"status\":\"UP\""));
+    receiver.restart();
+    awaitDelivery();
+
+    process.destroy();
+    awaitExit(143);
+
+    assertReceiverHasTheConsole();
+    assertTrue(receiver.texts().containsAll(List.of("order 1", "order 2", "closing the till", "shutdown handler")));
+    assertTrue(read("boot.log").contains(": order 2"));
+    assertFalse(output().contains("details of"));
+    String order = receiver.record("order 1");
+    assertTrue(order.contains("\"stage\":\"production\"") && order.contains("\"password\":\"[REDACTED]\""), order);
+  }
+
+  @Test
+  void variablesAreEnoughAndSpringCloudsResetsLoseNothing() throws Exception {
+    variables.put("LOGDRIVE_URL", receiver.url());
+    variables.put("LOGDRIVE_ATTRIBUTES", "stage:variable");
+    start("shop.Shop", "-Dspring.cloud.bootstrap.enabled=true");
+    awaitAddress();
+
+    request("POST", "/actuator/refresh");
+    request("GET", "/order/1");
+    process.destroy();
+    awaitExit(143);
+
+    assertReceiverHasTheConsole();
+    assertTrue(receiver.record("order 1").contains("\"stage\":\"variable\""));
+  }
+
+  @Test
+  void theAppenderStaysWhileAContextWantsIt() throws Exception {
+    start("job.Job", "-Dscenario=contexts", "--logdrive.url=" + receiver.url());
+    awaitExit(0);
+
+    assertEquals(List.of("step: after two other contexts", "step: first", "step: reloaded", "step: restarted"), steps());
+    receiver.verified();
+  }
+
+  @Test
+  void theCauseOfAFailedStartArrives() throws Exception {
+    start("job.Job", "--fail", "--logdrive.url=" + receiver.url());
+    awaitExit(1);
+
+    assertTrue(receiver.record("Application run failed").contains("no database"));
+    receiver.verified();
+  }
+
+  @Test
+  void aBadUrlStopsTheStartWithoutShowingItsPassword() throws Exception {
+    start("job.Job", "--logdrive.url=" + receiver.url().replace("//", "//ada:hunter2@"));
+    awaitExit(1);
+
+    assertTrue(output().contains("APPLICATION FAILED TO START") && output().contains("logdrive.url or another"), this::output);
+    assertFalse(output().contains("hunter2"), this::output);
+  }
+
+  @Test
+  void withoutTheUrlNothingHappens() throws Exception {
+    start("job.Job", "-Dlogdrive.library.path=/absent", "--logdrive.unknown=1");
+    awaitExit(0);
+
+    assertEquals("", read("stderr"));
+    assertTrue(console().contains("step: first") && console().stream().noneMatch(it -> it.startsWith("logdrive")), this::output);
+  }
+
+  @Test
+  void aMissingLibraryIsReportedOnceAndRepeatsNoLine() throws Exception {
+    start("job.Job", "-Dlogdrive.library.path=/absent", "--logdrive.url=" + receiver.url());
+    awaitExit(0);
+
+    assertEquals(1, console().stream().filter(it -> it.startsWith("logdrive delivers nothing: ")).count(), this::output);
+    assertFalse(read("stderr").contains("step: first"), this::output);
+  }
+
+  @Test
+  void aWrappedAppenderOfAnotherNameGetsNoSecondOne() throws Exception {
+    variables.put("LOGDRIVE_URL", receiver.url());
+    start("job.Job", "--logging.config=classpath:own-" + FRAMEWORK + ".xml");
+    awaitExit(0);
+
+    assertEquals(List.of("step: first"), steps());
+    assertTrue(receiver.texts().stream().noneMatch(text -> text.startsWith("logdrive")));
+  }
+
+  @Test
+  void aDirectClientKeepsItsVariableToItself() throws Exception {
+    variables.put("LOGDRIVE_URL", receiver.url());
+    start("audit.Audit");
+    awaitExit(0);
+
+    assertEquals(List.of("audited"), receiver.texts());
+    assertTrue(output().contains("logdrive adds no appender, because Audit.class"), this::output);
+  }
+
+  @Test
+  void aDirectClientKeepsThePropertyThatItReadsToItself() throws Exception {
+    start("audit.Audit", "--logdrive.url=" + receiver.url(), "--logdrive.retention=7y");
+    awaitExit(0);
+
+    assertEquals(List.of("audited"), receiver.texts());
+  }
+
+  @Test
+  void aDirectClientCanAskForTheAppenderToo() throws Exception {
+    variables.put("LOGDRIVE_URL", receiver.url());
+    variables.put("LOGGING_LOGDRIVE_ENABLED", "true");
+    start("audit.Audit");
+    awaitExit(0);
+
+    assertTrue(receiver.texts().containsAll(List.of("audited", "ordinary")));
+    assertEquals("", read("stderr"));
+  }
+}

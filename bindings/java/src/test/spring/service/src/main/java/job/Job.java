@@ -1,0 +1,58 @@
+package job;
+
+import org.slf4j.Logger;
+import org.slf4j.LoggerFactory;
+import org.springframework.boot.WebApplicationType;
+import org.springframework.boot.builder.SpringApplicationBuilder;
+import org.springframework.context.ConfigurableApplicationContext;
+import org.springframework.core.env.Environment;
+
+/** An application without auto-configuration. The system property "scenario" says what it does. */
+public class Job {
+  private static final Logger LOG = LoggerFactory.getLogger(Job.class);
+
+  Job(Environment environment) {
+    if (environment.containsProperty("fail")) {
+      throw new IllegalStateException("no database");
+    }
+  }
+
+  public static void main(String[] arguments) throws Exception {
+    ConfigurableApplicationContext first = run(arguments);
+    LOG.info("step: first");
+
+    if (System.getProperty("scenario", "").equals("contexts")) {
+      run().close();
+      run().close();
+      LOG.info("step: after two other contexts");
+
+      reload();
+      // Log4j's default configuration shows only errors.
+      LOG.error("step: reloaded");
+
+      first.close();
+      run().close();
+      LOG.info("step: without the property");
+
+      run(arguments);
+      LOG.info("step: restarted");
+    }
+  }
+
+  private static ConfigurableApplicationContext run(String... arguments) {
+    return new SpringApplicationBuilder(Job.class).web(WebApplicationType.NONE).run(arguments);
+  }
+
+  /** Does what a changed configuration file causes. Only one framework is on the class path. */
+  private static void reload() throws ReflectiveOperationException {
+    Object factory = LoggerFactory.getILoggerFactory();
+    if (factory.getClass().getName().startsWith("ch.qos.logback.")) {
+      factory.getClass().getMethod("reset").invoke(factory);
+      Class<?> configurator = Class.forName("ch.qos.logback.classic.util.ContextInitializer");
+      configurator.getMethod("autoConfig").invoke(configurator.getConstructor(factory.getClass()).newInstance(factory));
+    } else {
+      Object context = org.apache.logging.log4j.LogManager.getContext(false);
+      context.getClass().getMethod("reconfigure").invoke(context);
+    }
+  }
+}
