@@ -103,7 +103,7 @@ const FILES: &[(&str, &[&str])] = &[
     ("storage/spool/disk.rs", &["any file of a spool, for its caller"]),
     ("storage/spool/ledger.rs", &["the ledger"]),
     ("storage/spool/quarantine.rs", &["quarantined bytes"]),
-    ("storage/spool/reader.rs", &["a compacted segment"]),
+    ("storage/spool/compactor.rs", &["a compacted segment"]),
     ("storage/spool/relocate.rs", &["the copy of a segment that is not safely on disk"]),
     ("storage/spool/store.rs", &["a spool's segment"]),
     ("sys/fs/allocate.rs", &["a preallocated or sparse file, for its caller"]),

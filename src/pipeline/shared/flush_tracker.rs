@@ -16,6 +16,7 @@ use std::time::Duration;
 
 use crate::primitives::clock;
 use crate::primitives::ids::Moment;
+use crate::storage::spool::BatchChange;
 use crate::sys::backport;
 use crate::sys::sync::event_count::EventCount;
 use crate::sys::sync::mutex::Mutex;
@@ -251,13 +252,12 @@ impl FlushTracker {
     /// counted as lost. `taken` is the number of the last batch that the sender has read from the
     /// spool. Each is `None` if there is no such batch yet.
     ///
-    /// `changes` yields `(number, is_unresolved)` for each batch that was read or resolved since
-    /// the last call.
+    /// `changes` lists the batches that were read or resolved since the last call.
     pub(crate) fn resolve(
         &self,
         through: Option<u64>,
         taken: Option<u64>,
-        changes: impl Iterator<Item = (u64, bool)>,
+        changes: &[BatchChange],
     ) {
         let mut state = self.state.lock();
         if state.resolved_through < through {
@@ -268,18 +268,21 @@ impl FlushTracker {
         }
         let Some(watcher) = &self.watcher else {
             // Without a watcher, individual batches are not tracked.
-            return changes.for_each(drop);
+            return;
         };
         // A batch lost to spool damage is never read. It counts as resolved once `taken` passes it,
         // so that also wakes the watcher.
         let mut has_progress = state.taken < taken;
         state.taken = state.taken.max(taken);
-        for (batch, is_unresolved) in changes {
-            if is_unresolved {
-                state.unresolved.insert(batch);
-            } else {
-                state.unresolved.remove(&batch);
-                has_progress = true;
+        for change in changes {
+            match change {
+                BatchChange::Added(batch) => {
+                    state.unresolved.insert(*batch);
+                }
+                BatchChange::Removed(batch) => {
+                    state.unresolved.remove(batch);
+                    has_progress = true;
+                }
             }
         }
         drop(state);
@@ -352,9 +355,10 @@ fn wait_until(event: &EventCount, deadline: Duration, is_done: impl Fn() -> bool
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::storage::spool::BatchChange::{Added, Removed};
 
     fn resolve(flush_tracker: &FlushTracker, batch: u64) {
-        flush_tracker.resolve(Some(batch), Some(batch), [(batch, false)].into_iter());
+        flush_tracker.resolve(Some(batch), Some(batch), &[Removed(batch)]);
     }
 
     #[test]
@@ -383,17 +387,17 @@ mod tests {
         let resolved =
             || (0..10).filter(|batch| flush_tracker.is_resolved(*batch)).collect::<Vec<_>>();
         assert!(!flush_tracker.wait_through(0, Duration::ZERO), "the first batch has number 0");
-        flush_tracker.resolve(None, Some(0), [(0, true)].into_iter());
+        flush_tracker.resolve(None, Some(0), &[Added(0)]);
         assert_eq!((resolved(), calls.load(Ordering::Relaxed)), (vec![], 1));
         // 2 was lost on our disk, so it was never read.
-        flush_tracker.resolve(None, Some(4), [(1, true), (3, true), (4, false)].into_iter());
+        flush_tracker.resolve(None, Some(4), &[Added(1), Added(3), Removed(4)]);
         assert_eq!((resolved(), calls.load(Ordering::Relaxed)), (vec![2, 4], 2));
-        flush_tracker.resolve(None, Some(4), [(1, false)].into_iter());
+        flush_tracker.resolve(None, Some(4), &[Removed(1)]);
         assert_eq!((resolved(), calls.load(Ordering::Relaxed)), (vec![1, 2, 4], 3));
-        flush_tracker.resolve(None, Some(4), [].into_iter());
+        flush_tracker.resolve(None, Some(4), &[]);
         assert_eq!(calls.load(Ordering::Relaxed), 3, "no news");
         assert!(!flush_tracker.wait_through(0, Duration::ZERO), "0 is where it was");
-        flush_tracker.resolve(Some(4), Some(4), [(0, false), (3, false)].into_iter());
+        flush_tracker.resolve(Some(4), Some(4), &[Removed(0), Removed(3)]);
         assert!(
             flush_tracker.wait_through(4, Duration::ZERO)
                 && !flush_tracker.wait_through(5, Duration::ZERO)

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 use std::sync::Arc;
 
-use crate::storage::spool::format::array_at;
+use crate::storage::spool::format::{array_at, table_bytes};
 use crate::storage::spool::frame::Frame;
 use crate::storage::spool::segment_state::FrameTotals;
 use crate::sys::backport;
@@ -119,6 +119,11 @@ impl Entry {
     /// Returns the byte range of the stored batch within its segment.
     pub(super) fn extent(&self) -> Range<usize> {
         self.offset as usize..self.offset as usize + self.bytes as usize
+    }
+
+    /// Returns the offset, within its segment, of the batch's outcome table.
+    pub(super) fn table_offset(&self) -> usize {
+        self.extent().end - table_bytes(self.record_count)
     }
 
     pub(super) fn totals(&self) -> FrameTotals {

@@ -1,8 +1,8 @@
 //! The reader's list of segments: opens, reads, releases and relocates their files, and updates the
 //! ledger.
 //!
-//! Writes to the send log, such as `save_batch`, also go through this module. The send log shares a
-//! file with the ledger, and this module owns that file and recreates it when it is lost.
+//! The send log shares a file with the ledger. This module owns that file, lends it to the
+//! [`SendLogWriter`], and recreates it when it is lost.
 //!
 //! Invariants:
 //!
@@ -20,16 +20,18 @@ use crate::primitives::loss::{Cause, Loss};
 use crate::storage::spool::contents::{MAPPINGS_MAX, Scan};
 use crate::storage::spool::disk::{Directory, is_transient_error, retry_read};
 use crate::storage::spool::format::Address;
+use crate::storage::spool::index::Entry;
 use crate::storage::spool::ledger::{LEDGER_FILE, Ledger, LedgerFile};
 use crate::storage::spool::quarantine::Quarantine;
 use crate::storage::spool::relocate::copy_to_new_file;
 use crate::storage::spool::scan::{ScanSource, Trust};
 use crate::storage::spool::segment::{Segment, SegmentBytes, segment_name};
 use crate::storage::spool::segment_state::{Content, LogPosition, SegmentState};
-use crate::storage::spool::send_log::{EntryId, SavedBatch, SendLog};
+use crate::storage::spool::send_log::SendLog;
+use crate::storage::spool::send_log_writer::SendLogWriter;
 use crate::storage::spool::shared::SharedState;
 use crate::storage::spool::unreadable::UnreadableRanges;
-use crate::storage::spool::{Damage, Options, SpoolError, StoreKind};
+use crate::storage::spool::{Damage, DropReason, Options, SpoolError, StoreKind};
 use crate::sys::faults::{Canary, Point, crash_point, is_broken};
 
 /// The limit on queued damage reports. Further damage is only counted.
@@ -68,7 +70,7 @@ pub(super) struct SegmentLog {
     /// The number of disk failures that have been dealt with, by copying the affected segments to
     /// new files. If `DiskStatus::interruptions` is higher, some segments may still need copying.
     handled_failures: u64,
-    /// See [`Reader::take_replaced_in_use`](super::Reader::take_replaced_in_use).
+    /// Whether a compaction has replaced a segment of which a `Frame` was still held.
     pub(super) has_replaced_in_use: bool,
 }
 
@@ -106,6 +108,15 @@ impl SegmentLog {
         Address { instance: self.ledger.instance, segment: self.tracked[at].number }
     }
 
+    pub(super) fn send_log_writer(&mut self) -> SendLogWriter<'_> {
+        SendLogWriter {
+            send_log: &mut self.send_log,
+            file: self.ledger_file.as_ref().map(LedgerFile::file),
+            dir: &self.directory.path,
+            error: &mut self.error,
+        }
+    }
+
     /// Keeps an error for [`Reader::take_error`](super::Reader::take_error).
     pub(super) fn record_error(&mut self, action: &'static str, outcome: io::Result<()>) {
         if let Err(source) = outcome {
@@ -113,7 +124,7 @@ impl SegmentLog {
         }
     }
 
-    pub(super) fn record_lost(&mut self, record: u64) {
+    fn record_lost(&mut self, record: u64) {
         self.first_lost = Some(self.first_lost.unwrap_or(record).min(record));
     }
 
@@ -142,6 +153,18 @@ impl SegmentLog {
         let before = |at: usize| at.checked_sub(1).and_then(|at| self.tracked[at].end);
         let record = |at: usize| before(at).map_or(self.ledger.records, |position| position.record);
         record(segments.start)..record(segments.end)
+    }
+
+    /// Notes that the records in `ranges`, of the segment at index `at`, were dropped.
+    pub(super) fn record_dropped(&mut self, at: usize, ranges: &[Range<u64>], reason: DropReason) {
+        let instance = self.ledger.instance;
+        let cause = Cause::Dropped(reason);
+        for records in ranges {
+            if self.tracked[at].is_memory_only() {
+                self.record_lost(records.start);
+            }
+            self.tracked[at].lost.add(Loss { instance, records: records.clone(), cause });
+        }
     }
 
     /// Notes that `records`, of the segment at index `at`, are lost to corruption, and queues a
@@ -194,7 +217,7 @@ impl SegmentLog {
 
     /// Returns the segment `tracked[at]`, opening it if necessary. Fails if its file is shorter
     /// than `end` bytes.
-    pub(super) fn open(&mut self, at: usize, end: usize) -> io::Result<Arc<Segment>> {
+    fn open(&mut self, at: usize, end: usize) -> io::Result<Arc<Segment>> {
         if let Content::Closed { path, .. } = &self.tracked[at].content {
             let segment =
                 retry_read(|| Segment::open(&self.directory, path.clone(), self.address(at)))?;
@@ -203,8 +226,20 @@ impl SegmentLog {
             self.shared.count_created(segment.bytes_len());
             self.tracked[at].content = Content::Open(Arc::new(segment));
         }
-        let segment = self.tracked[at].segment().filter(|it| end <= it.view.len());
-        segment.cloned().ok_or_else(|| UnexpectedEof.into())
+
+        match self.tracked[at].segment() {
+            Some(segment) if end <= segment.view.len() => Ok(Arc::clone(segment)),
+            Some(_) | None => Err(UnexpectedEof.into()),
+        }
+    }
+
+    /// Returns the segment that holds the batch of `entry`, opening it if necessary.
+    pub(super) fn open_segment_of(&mut self, entry: &Entry) -> io::Result<Arc<Segment>> {
+        let at = self.locate(entry.segment);
+        if self.tracked.get(at).is_none_or(|it| it.number != entry.segment) {
+            return Err(NotFound.into());
+        }
+        self.open(at, entry.extent().end)
     }
 
     /// Scans the recovered segment `tracked[at]` and verifies its checksums, without keeping the
@@ -214,15 +249,18 @@ impl SegmentLog {
         let Content::Closed { path, file_bytes, .. } = &self.tracked[at].content else {
             return Ok(None);
         };
+
         let source = match retry_read(|| Scan::of_file(&self.directory, path, self.address(at))) {
             Ok(scan) => return Ok(Some(scan)),
             Err(source) => source,
         };
+
         let is_transient = is_transient_error(&source);
         self.error = Some(SpoolError::io("open", path)(source));
         if is_transient {
             return Err(Unavailable);
         }
+
         self.shared.count_removed(*file_bytes);
         // Best effort: the file may be gone.
         let _ = self.quarantine.take(path);
@@ -244,11 +282,14 @@ impl SegmentLog {
         let is_own = self.tracked[at].is_own;
         let trust = if is_own && !segment.is_dead() { trust } else { Trust::Nothing };
         let scan = Scan::of(self.read(&segment, range)?, [range.clone()], trust);
-        let tracked = &mut self.tracked[at];
         if !segment.is_dead() {
             return Ok(scan);
         }
-        if let Some(path) = segment.path().filter(|_| !is_own && tracked.mappings < MAPPINGS_MAX) {
+
+        // A page of the mapping has failed to load, perhaps during this scan.
+        let tracked = &mut self.tracked[at];
+        let may_map_again = !is_own && tracked.mappings < MAPPINGS_MAX;
+        if may_map_again && let Some(path) = segment.path() {
             tracked.mappings += 1;
             let path = path.clone();
             let file_bytes = segment.bytes_len();
@@ -256,6 +297,7 @@ impl SegmentLog {
         } else if trust == Trust::Nothing {
             return Ok(scan);
         }
+
         self.scan(at, range, Trust::Nothing)
     }
 
@@ -280,12 +322,15 @@ impl SegmentLog {
                 Ok(Some(scan))
             }
             Err(source) => {
-                *failed_reads =
-                    failed_reads.saturating_add(u32::from(!is_transient_error(&source)));
-                let is_lost = matches!(source.kind(), NotFound | UnexpectedEof)
-                    || *failed_reads >= READS_MAX && !is_transient_error(&source);
+                let is_transient = is_transient_error(&source);
+                if !is_transient {
+                    *failed_reads = failed_reads.saturating_add(1);
+                }
+
+                let is_gone = matches!(source.kind(), NotFound | UnexpectedEof);
+                let has_failed_too_often = !is_transient && *failed_reads >= READS_MAX;
                 self.record_error("read a segment in", Err(source));
-                if is_lost { Ok(None) } else { Err(Unavailable) }
+                if is_gone || has_failed_too_often { Ok(None) } else { Err(Unavailable) }
             }
         }
     }
@@ -311,67 +356,13 @@ impl SegmentLog {
         if let Some(bytes) = self.loaded.as_ref().filter(contains) {
             return Ok(bytes.clone());
         }
+
         let bytes = match self.shared.take_newest(segment.address.segment, range) {
             Some(newest) => SegmentBytes::copied(Arc::clone(segment), newest),
             None => retry_read(|| segment.load(range.clone()))?,
         };
         self.loaded = bytes.is_copy().then(|| bytes.clone());
         Ok(bytes)
-    }
-}
-
-/// Access to the send log, which stores the sequence numbers of unacknowledged Kafka batches.
-impl SegmentLog {
-    /// Reads the send log and returns the Kafka batches in it. `next_record` is the number after
-    /// the last recovered record; entries that refer to records from there on are stale and are
-    /// erased.
-    ///
-    /// If the send log is unreadable, the result is empty, so all pending records are sent under
-    /// new sequence numbers.
-    pub(super) fn read_send_log(&mut self, next_record: u64) -> Vec<(EntryId, SavedBatch)> {
-        let Some(file) = self.ledger_file.as_ref().map(LedgerFile::file) else { return Vec::new() };
-        let mut saved = Vec::new();
-        let read = retry_read(|| SendLog::read(file)).and_then(|read| {
-            (self.send_log, saved) = read;
-            // After a power loss, the numbers of missing records are reused for new records, which
-            // must not inherit an outcome.
-            let is_stale = |it: &SavedBatch| it.records.iter().any(|it| it.end > next_record);
-            let stale: Vec<_> = saved.extract_if(.., |(_, batch)| is_stale(batch)).collect();
-            stale.iter().try_for_each(|(id, _)| self.send_log.remove(Some(file), *id, false))?;
-            if stale.is_empty() { Ok(()) } else { file.sync() }
-        });
-        self.record_error("recover the send log in", read);
-        saved
-    }
-
-    pub(super) fn set_created_ms(&mut self, created_ms: i64) {
-        self.send_log.created_ms = Some(created_ms);
-        let stored = self.ledger_file.as_ref().map(|it| self.send_log.write_all(it.file()));
-        self.record_error("store the ledger in", stored.unwrap_or(Ok(())));
-    }
-
-    pub(super) fn save_batch(&mut self, id: Option<EntryId>, batch: &SavedBatch) -> EntryId {
-        let id = id.unwrap_or_else(|| self.send_log.allocate(batch));
-        let file = self.ledger_file.as_ref().filter(|_| !is_broken(Canary::SaveSequenceBeforeSend));
-        let stored = self.send_log.store(file.map(LedgerFile::file), id, batch);
-        self.record_error("save a batch's sequence number in", stored);
-        id
-    }
-
-    pub(super) fn write_send_log(&mut self) {
-        if !self.send_log.has_unwritten() {
-            return;
-        }
-        let file = self.ledger_file.as_ref().filter(|_| !is_broken(Canary::SaveSequenceBeforeSend));
-        let stored = self.send_log.write(file.map(LedgerFile::file));
-        self.record_error("update the send log in", stored);
-        crash_point(Point::SequenceSaved);
-    }
-
-    pub(super) fn remove_batch(&mut self, id: EntryId, is_delivered: bool) {
-        let file = self.ledger_file.as_ref().map(LedgerFile::file);
-        let stored = self.send_log.remove(file, id, is_delivered);
-        self.record_error("save a batch's outcome in", stored);
     }
 }
 
@@ -388,6 +379,7 @@ impl SegmentLog {
         if self.tracked.is_empty() || has_no_files {
             return Ok(());
         }
+
         let ledger = self.ledger_after(self.tracked.len(), end);
         self.store_ledger(&ledger)
             .map_err(SpoolError::io("store the ledger in", &self.directory.path))?;
@@ -408,12 +400,15 @@ impl SegmentLog {
     /// Adds finished segments to the ledger and frees their files, oldest first. A segment is
     /// finished once it takes no more writes and all its records have an outcome.
     pub(super) fn release(&mut self) {
+        // The cached bytes refer to their segment, which would keep it from being released.
         let is_done = |it: &SegmentState| it.end.is_some() && it.unresolved.batches == 0;
         let loaded = self.loaded.as_ref().map(|it| self.locate(it.segment.address.segment));
         if loaded.is_some_and(|at| self.tracked.get(at).is_none_or(is_done)) {
             self.loaded = None;
         }
+
         self.free_memory();
+
         while let Some(oldest) = self.tracked.front()
             && let Some(end) = oldest.end
             && oldest.is_releasable()
@@ -424,11 +419,13 @@ impl SegmentLog {
             }
             crash_point(Point::LedgerStored);
             self.ledger = ledger;
+
             while let Some((segment, records)) =
                 self.unreadable.next_lost(self.ledger.released_through)
             {
                 self.report(segment, 0..0, records);
             }
+
             if let Some(SegmentState { content, .. }) = self.tracked.pop_front() {
                 self.recycle(content, true);
             }
@@ -464,6 +461,7 @@ impl SegmentLog {
             account_unknown: false,
             ..self.ledger.clone()
         };
+
         for tracked in self.tracked.iter().take(segments) {
             ledger.released_through = tracked.last;
             ledger.lost.extend(&tracked.lost);
@@ -487,6 +485,7 @@ impl SegmentLog {
                 let content = std::mem::replace(&mut tracked.content, Content::Gone);
                 self.recycle(content, true);
             }
+
             let is_gone =
                 |it: &SegmentState| matches!(it.content, Content::Gone) && it.is_releasable();
             let are_adjacent = at > 0 && self.tracked.range(at - 1..=at).all(is_gone);
@@ -506,22 +505,27 @@ impl SegmentLog {
     pub(super) fn replace(&mut self, segments: Range<usize>, copy: &Path) -> io::Result<Scan> {
         let at = segments.start;
         let address = self.address(segments.start);
+
         // The copy is read as recovery would read it, before it replaces anything.
         let mut scan = Scan::of_file(&self.directory, copy, address)?;
         if scan.summary.is_none() || !scan.corrupt.is_empty() {
             return Err(io::ErrorKind::InvalidData.into());
         }
+
         crash_point(Point::CompactionWritten);
         let path = self.directory.path.join(segment_name(address.segment));
         self.directory.disk.rename(copy, &path)?;
         crash_point(Point::CompactionRenamed);
         scan.bytes.rename(path);
         let synced = self.directory.sync();
+
         self.loaded = None;
         let last = self.tracked[segments.end - 1].last;
-        for (index, old) in Vec::from_iter(self.tracked.drain(segments)).into_iter().enumerate() {
+        let replaced = Vec::from_iter(self.tracked.drain(segments));
+        for (index, old) in replaced.into_iter().enumerate() {
             self.has_replaced_in_use |= old.segment().is_some_and(|it| Arc::strong_count(it) > 1);
             if index == 0 {
+                // The rename has removed its file.
                 self.shared.count_removed(old.file_bytes());
             } else if synced.is_ok() {
                 // If the old file were kept for reuse, it and the copy could exceed the quota.
@@ -529,6 +533,7 @@ impl SegmentLog {
             }
         }
         self.record_error("sync", synced);
+
         let segment = Arc::clone(&scan.bytes.segment);
         self.shared.count_created(segment.bytes_len());
         let tracked = SegmentState::new(address.segment, Content::Open(segment));
@@ -550,6 +555,7 @@ impl SegmentLog {
                 if segment.is_memory_only() {
                     self.shared.disk_status().count_memory_ended(bytes);
                 }
+
                 let free = Arc::into_inner(segment).and_then(|segment| segment.into_free().ok());
                 let removed = match free {
                     Some(free) if may_reuse && bytes == self.segment_bytes && free.is_usable() => {
@@ -564,6 +570,7 @@ impl SegmentLog {
                 (removed, bytes)
             }
         };
+
         match removed {
             Ok(()) => self.shared.count_removed(bytes),
             // The file still counts towards the quota, and recovery removes it.
@@ -586,6 +593,7 @@ impl SegmentLog {
     /// file.
     pub(super) fn handle_removed_files(&mut self) {
         self.receive();
+
         let Directory { disk, path, .. } = &self.directory;
         // During a move, the new directory has no files yet.
         let mut is_loss = self.ledger_file.is_some() && !self.directory.has(LEDGER_FILE);
@@ -595,6 +603,7 @@ impl SegmentLog {
                 segment.mark_failed();
             }
         }
+
         let status = self.shared.disk_status();
         if is_loss {
             status.enter_memory_mode(&format!("{} was removed or moved away", path.display()));
@@ -630,6 +639,7 @@ impl SegmentLog {
         if has_no_new_failure || status.is_memory_mode() || !self.directory.exists() {
             return;
         }
+
         self.restore_ledger();
         if !self.tracked.iter().any(needs_relocation) && status.memory_bytes() == 0 {
             self.handled_failures = failures;
@@ -641,6 +651,7 @@ impl SegmentLog {
             }
             return;
         }
+
         // The newest segment may still be written to.
         let sealed = self.tracked.len().saturating_sub(1);
         if let Some(at) = self.tracked.iter().take(sealed).position(needs_relocation) {
@@ -671,6 +682,7 @@ impl SegmentLog {
         if self.tracked.iter().any(needs_relocation) && self.directory.exists() {
             self.restore_ledger();
         }
+
         for at in 0..self.tracked.len() {
             if needs_relocation(&self.tracked[at]) {
                 self.relocate(at);
@@ -686,12 +698,14 @@ impl SegmentLog {
         let Content::Open(segment) = &mut self.tracked[at].content else { return };
         let was_memory = segment.is_memory_only();
         let bytes = segment.bytes_len();
+
         let moved = if Arc::strong_count(segment) == 1 {
             copy_to_new_file(segment, &self.directory).map(|moved| *segment = Arc::new(moved))
         } else {
             let unmapped = Directory { store: StoreKind::File, ..self.directory.clone() };
             copy_to_new_file(segment, &unmapped).map(|copy| segment.set_copy(copy))
         };
+
         let status = self.shared.disk_status();
         match &moved {
             Ok(()) => {

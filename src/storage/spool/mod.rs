@@ -19,8 +19,8 @@
 //!  (rings store their positions)
 //!  Writer::publish -----------------------------------> Reader::index      adds frames to queues
 //!                                                       Reader::find, Reader::load
-//!                                                       Reader::save_send_state or save_batch,
-//!                                                       then send
+//!                                                       Reader::save_send_state or
+//!                                                       SendLogWriter::save, then send
 //!                                                       Reader::resolve_records
 //!  Writer::prepare <-- free segments <-- ledger <-- released --'
 //! ```
@@ -123,25 +123,31 @@ use crate::storage::spool::shared::SharedState;
 mod active;
 mod cluster_topic_id;
 mod compact;
+mod compactor;
 mod contents;
 mod disk;
 mod disk_status;
 pub(crate) mod format;
 mod frame;
 mod index;
+mod indexer;
 pub(crate) mod ledger;
 mod log;
 mod lost;
 mod options;
+mod outcome_cache;
 pub(crate) mod outcomes;
+mod pending;
 mod quarantine;
 mod reader;
 mod recovery;
 mod relocate;
+mod saved_batches;
 pub(crate) mod scan;
 mod segment;
 mod segment_state;
 pub(crate) mod send_log;
+mod send_log_writer;
 mod shared;
 mod store;
 mod types;
@@ -160,6 +166,7 @@ pub(crate) use crate::storage::spool::log::Unavailable;
 pub(crate) use crate::storage::spool::options::Headroom;
 pub use crate::storage::spool::options::{Options, StoreKind};
 pub use crate::storage::spool::outcomes::Resolution;
+pub(crate) use crate::storage::spool::pending::BatchChange;
 pub(crate) use crate::storage::spool::quarantine::QUARANTINE_DIR;
 pub use crate::storage::spool::reader::Reader;
 pub(crate) use crate::storage::spool::recovery::is_own_file;

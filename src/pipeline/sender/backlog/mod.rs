@@ -404,7 +404,7 @@ impl Backlog {
         }
 
         if let Some(reader) = self.reader(spool) {
-            reader.remove_batch(id, false);
+            reader.send_log().erase(id);
         }
     }
 
@@ -594,7 +594,7 @@ impl Backlog {
     /// Writes the collected changes of each open spool's send log.
     pub(super) fn write_send_logs(&mut self) {
         for source in self.spools.values_mut().filter_map(Spool::source) {
-            source.reader.write_send_log();
+            source.reader.send_log().write();
         }
     }
 

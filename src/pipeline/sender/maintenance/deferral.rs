@@ -120,7 +120,7 @@ pub(crate) fn compress_any(cx: &mut SenderContext) -> bool {
         quota::thin_with(codec, frame, unresolved)
     };
     for id in quota::spools_in_quota(&mut cx.backlog) {
-        if cx.backlog.reader(id).is_some_and(|reader| reader.compress_keys(compress)) {
+        if cx.backlog.reader(id).is_some_and(|reader| reader.compactor().compress_keys(compress)) {
             return true;
         }
     }

@@ -111,7 +111,7 @@ impl Maintenance {
         if let Some(at) = self.compactor.run(cx.now, &mut cx.backlog, delivered_bytes, compaction) {
             cx.wake_by(at);
         }
-        if cx.backlog.own().reader.take_replaced_in_use() {
+        if cx.backlog.own().reader.compactor().take_replaced_in_use() {
             // The window may have borrowed frames of the old file, which would stay mapped.
             router.requeue_unsent(cx);
             cx.wake_by(cx.now);

@@ -60,12 +60,13 @@ impl Compactor {
 
 /// Compacts a spool until nothing more can be gained.
 pub(crate) fn compact_all(reader: &mut Reader) {
-    while reader.compact(true, None, thin) {}
+    while reader.compactor().compact(true, None, thin) {}
 }
 
 fn compact_any(backlog: &mut Backlog, is_urgent: bool) -> bool {
     for id in spools_in_quota(backlog) {
-        if backlog.reader(id).is_some_and(|reader| reader.compact(is_urgent, None, thin)) {
+        let Some(reader) = backlog.reader(id) else { continue };
+        if reader.compactor().compact(is_urgent, None, thin) {
             return true;
         }
     }
@@ -147,7 +148,7 @@ pub(crate) fn evict_orphan(orphan: &mut SpoolHandle, bytes: u64) -> Vec<Loss> {
         for (records, reason) in drop_unsent(reader, records, &in_flight) {
             losses.push(Loss { instance, records, cause: Cause::Dropped(reason) });
         }
-        reader.compact(true, Some(segment), thin);
+        reader.compactor().compact(true, Some(segment), thin);
         if let Some(writer) = &mut orphan.writer {
             // A file that stays is removed by the next recovery.
             let _kept = writer.discard_free();
@@ -241,7 +242,7 @@ fn evict(
 
         let Some(reader) = backlog.reader(*id).filter(|_| bytes > 0) else { continue };
         let is_released = was_first && !is_first(reader);
-        if reader.compact(true, Some(*segment), thin) || is_released {
+        if reader.compactor().compact(true, Some(*segment), thin) || is_released {
             outcome = Outcome::Freed;
             let freed_bytes = used_bytes.saturating_sub(reader.used_bytes()).max(bytes);
             wanted_bytes = wanted_bytes.saturating_sub(freed_bytes);

@@ -172,7 +172,7 @@ impl Harness {
     /// Returns the highest batch number in this process's spool up to which every batch has a final
     /// outcome.
     pub(super) fn resolved_through(&mut self) -> Option<u64> {
-        self.sender.cx.backlog.own().reader.batch_watermarks().0
+        self.sender.cx.backlog.own().reader.batch_watermarks().resolved
     }
 
     pub(super) fn advance(&mut self, time: Duration) {

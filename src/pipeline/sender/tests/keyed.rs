@@ -68,7 +68,7 @@ fn the_window_keeps_no_compacted_segment_mapped() {
         let maps = std::fs::read_to_string("/proc/self/maps").unwrap();
         maps.lines().filter(|it| it.contains(&dir) && it.ends_with("(deleted)")).count()
     };
-    while harness.sender.cx.backlog.own().reader.compress_keys(|_, _| None) {}
+    while harness.sender.cx.backlog.own().reader.compactor().compress_keys(|_, _| None) {}
     assert_ne!(deleted_mappings(), 0);
     harness.advance(SECOND / 10);
     assert_eq!(deleted_mappings(), 0);

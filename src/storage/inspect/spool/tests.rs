@@ -102,13 +102,13 @@ fn unresolved_records_and_send_log_sequences_are_reported() {
         let batch = SavedBatch { producer_id: 77, partition: 4, ..SavedBatch::default() };
         let mut save = |base_sequence, records: [_; 2]| {
             let records = records.to_vec();
-            reader.save_batch(None, &SavedBatch { base_sequence, records, ..batch.clone() })
+            reader.send_log().save(None, &SavedBatch { base_sequence, records, ..batch.clone() })
         };
         let delivered = save(0, [0..10, 10..13]);
         save(13, [13..20, 20..22]);
         save(22, [22..25, 30..31]);
-        reader.remove_batch(delivered, true);
-        reader.write_send_log();
+        reader.send_log().mark_delivered(delivered);
+        reader.send_log().write();
         reader.resolve_records(&key, 0..2, Resolution::Unconfirmed);
         reader.resolve_records(&key, 2..13, Resolution::Delivered);
         let view = read(dir, INSTANCE).unwrap();

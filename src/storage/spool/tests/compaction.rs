@@ -25,7 +25,7 @@ fn sparse() -> (tempfile::TempDir, Writer, Reader) {
 
 fn compacted() -> tempfile::TempDir {
     let (dir, _writer, mut reader) = sparse();
-    assert!(reader.compact(true, None, thin));
+    assert!(reader.compactor().compact(true, None, thin));
     assert_eq!(segment_files(dir.path()), [segment::segment_name(1)]);
     dir
 }
@@ -49,7 +49,7 @@ fn a_blocked_topic_survives_any_amount_of_other_traffic() {
             writer.publish();
             reader.index();
             reader.resolve_records(&queue("t"), first + 1..first + 300, Resolution::Delivered);
-            while reader.is_crowded() && reader.compact(true, None, thin) {}
+            while reader.is_crowded() && reader.compactor().compact(true, None, thin) {}
         }
         let crashed = copy_dir(dir.path());
         for reader in [&mut reader, &mut recover(crashed.path(), &options).unwrap().reader] {
@@ -65,9 +65,9 @@ fn compaction_changes_no_count_and_reports_nothing_again() {
     let (totals, held) = (reader.totals(), reader.next().unwrap());
     let entry = reader.find(&queue("blocked"), 21).unwrap().unwrap();
     reader.take_batch_changes();
-    assert!(!reader.compact(false, None, thin), "records were resolved a moment ago");
-    assert!(reader.compact(false, None, thin));
-    assert!(!reader.compact(true, Some(1), thin), "nothing is left to gain");
+    assert!(!reader.compactor().compact(false, None, thin), "records were resolved a moment ago");
+    assert!(reader.compactor().compact(false, None, thin));
+    assert!(!reader.compactor().compact(true, Some(1), thin), "nothing is left to gain");
     assert_eq!(reader.totals(), totals);
     assert_eq!((reader.take_batch_changes(), reader.take_adopted_losses().count()), (vec![], 0));
     assert_eq!(held.body(), body(0, 5_000));
@@ -102,7 +102,7 @@ fn a_frame_that_became_corrupt_is_not_copied_under_a_new_checksum() {
     let (dir, _writer, mut reader) = sparse();
     let at = reader.find(&queue("blocked"), 7).unwrap().unwrap().extent().start;
     edit(&dir.path().join(segment::segment_name(2)), |bytes| bytes[at + 200] ^= 1);
-    assert!(reader.compact(true, None, thin));
+    assert!(reader.compactor().compact(true, None, thin));
     assert_eq!(unresolved(&mut reader, &queue("blocked")), [0, 1, 14, 15, 21, 22]);
     assert_eq!(reader.totals().damaged, 2);
 }
@@ -111,7 +111,7 @@ fn a_frame_that_became_corrupt_is_not_copied_under_a_new_checksum() {
 fn a_copy_that_cannot_be_written_changes_nothing() {
     let (dir, _writer, mut reader) = sparse();
     fs::create_dir(dir.path().join(relocate::COPY_FILE)).unwrap();
-    assert!(!reader.compact(true, None, thin));
+    assert!(!reader.compactor().compact(true, None, thin));
     assert!(reader.take_error().is_some());
     assert_eq!(segment_files(dir.path()).len(), 4);
     assert_eq!(unresolved(&mut reader, &queue("blocked")), BLOCKED);
@@ -144,7 +144,7 @@ fn a_flipped_bit_in_a_compacted_segment_costs_one_frame_or_the_summary() {
 fn golden_summary() {
     let (dir, _writer, mut reader) = sparse();
     reader.resolve_records(&queue("blocked"), 7..28, Resolution::Delivered);
-    assert!(reader.compact(true, None, thin));
+    assert!(reader.compactor().compact(true, None, thin));
     let bytes = fs::read(dir.path().join(segment::segment_name(1))).unwrap();
     let start = DATA_START + 5376;
     assert_eq!([40, 48, 56].map(|at| u64_at(&bytes, at) as usize), [bytes.len(), 4, start]);

@@ -107,7 +107,8 @@ impl Run {
             while self.open.len() > 3 {
                 self.resolve(&mut reader, round % 3);
             }
-            self.compactions += usize::from(round % 4 == 3 && reader.compact(true, None, thin));
+            self.compactions +=
+                usize::from(round % 4 == 3 && reader.compactor().compact(true, None, thin));
         }
         self.open.clear();
     }
@@ -339,7 +340,7 @@ struct Sent {
 fn run_keyed(disk: &MemoryDisk, options: &Options) -> (Vec<Span>, Vec<Sent>) {
     let spool = create_on(Arc::new(disk.clone()), &directory(), INSTANCE, options);
     let (mut writer, mut reader) = spool.unwrap();
-    reader.set_created_ms(1);
+    reader.send_log().set_created_ms(1);
     let (mut commits, mut sent, mut compactions) = (Vec::new(), Vec::new(), 0);
     for first in (0..360).step_by(60) {
         let before = disk.writes();
@@ -350,12 +351,12 @@ fn run_keyed(disk: &MemoryDisk, options: &Options) -> (Vec<Span>, Vec<Sent>) {
         for (part, is_blocked) in [(0..13, false), (13..16, first > 0), (16..30, false)] {
             let records = [first, first + 30].map(|it| it + part.start..it + part.end);
             let (batch, before) = (saved_batch(first as i32, records.clone()), disk.writes());
-            let id = reader.save_batch(None, &batch);
-            reader.write_send_log();
+            let id = reader.send_log().save(None, &batch);
+            reader.send_log().write();
             let saved = before..disk.writes();
             let acknowledged = (!is_blocked).then(|| {
-                reader.remove_batch(id, true);
-                reader.write_send_log();
+                reader.send_log().mark_delivered(id);
+                reader.send_log().write();
                 let span = saved.end..disk.writes();
                 for records in records {
                     reader.resolve_records(&queue("t"), records, Resolution::Delivered);
@@ -364,7 +365,7 @@ fn run_keyed(disk: &MemoryDisk, options: &Options) -> (Vec<Span>, Vec<Sent>) {
             });
             sent.push(Sent { batch, saved, acknowledged });
         }
-        compactions += usize::from(reader.compact(true, None, thin));
+        compactions += usize::from(reader.compactor().compact(true, None, thin));
     }
     assert_eq!(compactions, 2);
     (commits, sent)
@@ -433,13 +434,13 @@ fn the_batches_of_many_partitions_share_one_write_to_save_them_and_one_to_mark_t
     let mut ids = Vec::new();
     for partition in 0..1_000 {
         let batch = SavedBatch { partition, ..saved_batch(0, [0..1]) };
-        ids.push(reader.save_batch(None, &batch));
+        ids.push(reader.send_log().save(None, &batch));
     }
-    reader.write_send_log();
+    reader.send_log().write();
     assert_eq!(writes(), 1);
     for id in ids {
-        reader.remove_batch(id, true);
+        reader.send_log().mark_delivered(id);
     }
-    reader.write_send_log();
+    reader.send_log().write();
     assert_eq!(writes(), 2);
 }

@@ -117,6 +117,7 @@ impl Model {
                 let sealed = self.reader.sealed_segments();
                 let evicted = evicted.filter(|_| !sealed.is_empty()).map(|it| it.get(&sealed).0);
                 self.reader
+                    .compactor()
                     .compact(is_urgent, evicted, |it, left| thin(it, left).filter(|_| thins));
             }
             Operation::Crash => self.recover(copy_dir(self.dir.path())),

@@ -17,14 +17,14 @@ fn spool(dir: &Path, frames: usize) -> (Writer, Reader) {
 }
 
 fn save(reader: &mut Reader, batch: &SavedBatch) -> EntryId {
-    let id = reader.save_batch(None, batch);
-    reader.write_send_log();
+    let id = reader.send_log().save(None, batch);
+    reader.send_log().write();
     id
 }
 
 fn mark_delivered(reader: &mut Reader, id: EntryId) {
-    reader.remove_batch(id, true);
-    reader.write_send_log();
+    reader.send_log().mark_delivered(id);
+    reader.send_log().write();
 }
 
 fn adopt(dir: &Path) -> (Reader, BTreeMap<EntryId, SavedBatch>) {
@@ -46,7 +46,7 @@ fn adopted_batches(dir: &Path) -> Vec<SavedBatch> {
 fn golden_bytes() {
     let dir = private_dir().unwrap();
     let (_writer, mut reader) = spool(dir.path(), 1);
-    reader.set_created_ms(0x01_0203_0405);
+    reader.send_log().set_created_ms(0x01_0203_0405);
     let batch = SavedBatch {
         records: vec![1..3, 6..7],
         partition: 5,
@@ -98,12 +98,16 @@ fn every_crash_leaves_exactly_the_saved_batches() {
                 (1..=2, Some(id)) => {
                     let batch = model.get_mut(&id).unwrap();
                     (batch.base_sequence, batch.evidence) = (step, Evidence::Overtaken);
-                    assert_eq!(reader.save_batch(Some(id), batch), id);
+                    assert_eq!(reader.send_log().save(Some(id), batch), id);
                 }
                 (3..=5, Some(id)) => {
                     let is_delivered = random.bool();
-                    reader.remove_batch(id, is_delivered);
-                    reader.write_send_log();
+                    if is_delivered {
+                        reader.send_log().mark_delivered(id);
+                    } else {
+                        reader.send_log().erase(id);
+                    }
+                    reader.send_log().write();
                     for records in model.remove(&id).unwrap().records {
                         if is_delivered {
                             let key = queue("app-logs");
@@ -129,17 +133,17 @@ fn the_changes_of_one_partition_reach_the_file_in_order() {
     let other = SavedBatch { partition: 9, ..saved_batch(0, [10..20]) };
     let second = saved_batch(10, [20..30]);
     let on_disk = || adopted_batches(copy_dir(dir.path()).path());
-    let first_id = reader.save_batch(None, &first);
-    reader.save_batch(None, &other);
+    let first_id = reader.send_log().save(None, &first);
+    reader.send_log().save(None, &other);
     assert_eq!(on_disk(), []);
-    let second_id = reader.save_batch(None, &second);
+    let second_id = reader.send_log().save(None, &second);
     assert_eq!(on_disk(), [first, other]);
-    reader.write_send_log();
+    reader.send_log().write();
 
     let delivered = || Vec::from_iter(on_disk().iter().map(|it| it.outcome.is_some()));
-    reader.remove_batch(first_id, true);
+    reader.send_log().mark_delivered(first_id);
     assert_eq!(delivered(), [false; 3]);
-    reader.remove_batch(second_id, true);
+    reader.send_log().mark_delivered(second_id);
     assert_eq!(delivered(), [true, false, false]);
 }
 
@@ -150,9 +154,9 @@ fn the_parts_of_a_batch_are_written_before_it_is_erased() {
     let whole = save(&mut reader, &saved_batch(0, [0..10, 10..20]));
     let parts = [saved_batch(0, [0..10]), saved_batch(10, [10..20])];
     for part in &parts {
-        reader.save_batch(None, part);
+        reader.send_log().save(None, part);
     }
-    reader.remove_batch(whole, false);
+    reader.send_log().erase(whole);
     assert_eq!(adopted_batches(dir.path()), parts);
 }
 
@@ -163,7 +167,7 @@ fn a_batch_that_was_being_split_is_recovered_whole() {
     let (earlier, whole) = (saved_batch(0, [0..1]), saved_batch(1, [1..10, 10..20]));
     let place = save(&mut reader, &earlier);
     save(&mut reader, &whole);
-    reader.remove_batch(place, false);
+    reader.send_log().erase(place);
     save(&mut reader, &saved_batch(1, [1..10]));
     assert_eq!(adopted_batches(dir.path()), [whole]);
 }

@@ -184,12 +184,12 @@ impl PartitionBatch {
         };
 
         let reader = backlog.reader(self.batch.selection.spool);
-        numbers.entry = reader.map(|reader| reader.save_batch(numbers.entry, &saved));
+        numbers.entry = reader.map(|reader| reader.send_log().save(numbers.entry, &saved));
     }
 
     fn erase(&self, entry: Option<EntryId>, backlog: &mut Backlog) {
         if let Some((entry, reader)) = entry.zip(backlog.reader(self.batch.selection.spool)) {
-            reader.remove_batch(entry, false);
+            reader.send_log().erase(entry);
         }
     }
 }

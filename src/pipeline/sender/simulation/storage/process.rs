@@ -117,7 +117,7 @@ impl Branch {
         let cx = &mut threads.sender.cx;
         cx.pool.set_runtime(Box::new(runtime));
         let created_ms = cx.pool.wall_ms();
-        cx.backlog.own().reader.set_created_ms(created_ms);
+        cx.backlog.own().reader.send_log().set_created_ms(created_ms);
         cx.pool.start(cx.pool.now());
         Self { threads, network: network.clone(), deadline, flush: None }
     }
