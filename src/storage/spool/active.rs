@@ -17,7 +17,7 @@ use crate::storage::spool::format::{
     Address, DATA_START, FRAME_WORDS_BYTES, FrameHeader, GROUP_HEADER_BYTES, GroupHeader,
 };
 use crate::storage::spool::store::{CopiedRange, StoreWriter};
-use crate::storage::spool::types::{Batch, CommitError, GROUP_BYTES_MAX, Group};
+use crate::storage::spool::types::{CommitError, GROUP_BYTES_MAX, Group};
 use crate::sys::faults::{Point, crash_point};
 
 /// The numbers that the writer gives to the next segment, group of batches and record.
@@ -97,6 +97,7 @@ impl ActiveSegment {
             }
             Ok(copied)
         });
+
         match committed {
             Ok(_) => {
                 self.end += group_bytes;
@@ -121,18 +122,21 @@ impl ActiveSegment {
     ) -> io::Result<Option<CopiedRange>> {
         let address = Address { instance, segment: self.number };
         let group_header = prepared.header.encode(&address, self.end, &prepared.positions);
-        let mut at = self.end + group_header.len();
-        let frames = || group.batches.iter().zip(&prepared.frames);
-        let encode = |(batch, frame): (&Batch<'_>, &FrameHeader)| {
-            let header = frame.encode(&address, at, batch);
-            at += frame.frame_bytes as usize;
-            header
-        };
-        let headers: Vec<_> = frames().map(encode).collect();
-        let mut parts: Vec<&[u8]> = vec![&group_header];
+
+        let mut frame_headers = Vec::with_capacity(prepared.frames.len());
+        let mut offset = self.end + group_header.len();
+        for (batch, frame) in group.batches.iter().zip(&prepared.frames) {
+            frame_headers.push(frame.encode(&address, offset, batch));
+            offset += frame.frame_bytes as usize;
+        }
+
+        // A frame ends with its padding and an empty outcome table.
         let tail_bytes = |frame: &FrameHeader| frame.frame_bytes as usize - frame.body_end();
         let zeros = vec![0; prepared.frames.iter().map(tail_bytes).max().unwrap_or(0)];
-        for (header, (batch, frame)) in headers.iter().zip(frames()) {
+
+        let mut parts: Vec<&[u8]> = vec![&group_header];
+        let frames = group.batches.iter().zip(&prepared.frames);
+        for (header, (batch, frame)) in frame_headers.iter().zip(frames) {
             parts.extend([
                 &header[..],
                 &[0; FRAME_WORDS_BYTES],
@@ -142,6 +146,7 @@ impl ActiveSegment {
                 &zeros[..tail_bytes(frame)],
             ]);
         }
+
         self.store.write(self.end, &parts)
     }
 
@@ -173,6 +178,7 @@ impl ActiveSegment {
         if self.is_memory || self.has_failed() || self.synced == self.end {
             return Ok(());
         }
+
         let synced = self.store.sync(self.synced..self.end);
         match synced.and_then(|()| self.store.sync(0..DATA_START)) {
             Ok(()) => {
@@ -223,24 +229,23 @@ impl PreparedGroup {
             }
             expected += u64::from(batch.record_count);
         }
+
         let positions = merge(unpublished, group.positions);
-        let frames: usize = group.batches.iter().map(format::frame_bytes).sum();
-        let bytes = format::group_header_bytes(positions.len()) + frames;
+        let frames_bytes: usize = group.batches.iter().map(format::frame_bytes).sum();
+        let bytes = format::group_header_bytes(positions.len()) + frames_bytes;
         let bytes_max = GROUP_BYTES_MAX.max(segment_bytes - DATA_START as u64);
-        let too_large = CommitError::TooLarge { bytes: bytes as u64, bytes_max };
-        let headers: Option<Vec<FrameHeader>> = group.batches.iter().map(FrameHeader::of).collect();
-        let counts = (
-            u32::try_from(bytes),
-            u16::try_from(group.batches.len()),
-            u32::try_from(positions.len()),
-            headers,
-        );
-        let (Ok(group_bytes), Ok(batch_count), Ok(ring_count), Some(frames)) = counts else {
-            return Err(too_large);
-        };
+        let too_large = || CommitError::TooLarge { bytes: bytes as u64, bytes_max };
         if bytes as u64 > bytes_max {
-            return Err(too_large);
+            return Err(too_large());
         }
+
+        // Each length must also fit in its header field.
+        let group_bytes = u32::try_from(bytes).map_err(|_| too_large())?;
+        let batch_count = u16::try_from(group.batches.len()).map_err(|_| too_large())?;
+        let ring_count = u32::try_from(positions.len()).map_err(|_| too_large())?;
+        let frames: Option<Vec<FrameHeader>> = group.batches.iter().map(FrameHeader::of).collect();
+        let frames = frames.ok_or_else(too_large)?;
+
         let header = GroupHeader {
             group_bytes,
             batch_count,
@@ -260,6 +265,7 @@ fn merge(earlier: &[SourcePosition], later: &[SourcePosition]) -> Vec<SourcePosi
     if earlier.is_empty() {
         return later.to_vec();
     }
+
     let mut highest = BTreeMap::<PartId, u64>::new();
     for SourcePosition { part, place } in earlier.iter().chain(later) {
         let entry = highest.entry(*part).or_default();

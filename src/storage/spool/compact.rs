@@ -14,7 +14,7 @@ use crate::primitives::checksum;
 use crate::storage::spool::disk::DiskFile;
 use crate::storage::spool::format::{
     Address, COMMITTED, Compacted, DATA_START, FRAME_SEND_STATES, FRAME_TOPIC, FrameHeader,
-    SegmentHeader, array_at, u32_at, u64_at,
+    SegmentHeader, u64_at,
 };
 use crate::storage::spool::frame::Frame;
 use crate::storage::spool::ledger::{COPY_BYTES, Ledger, OutcomeCounts};
@@ -48,31 +48,39 @@ pub(super) fn choose(
     evicted: Option<u64>,
 ) -> Option<Range<usize>> {
     let is_candidate = |it: &SegmentState| {
+        let is_small = it.file_bytes() <= segment_bytes / 4;
         let is_sparse = 2 * it.live_bytes() <= it.file_bytes() && (is_urgent || !it.is_changing);
-        it.end.is_some()
-            && (is_sparse || it.file_bytes() <= segment_bytes / 4 || evicted == Some(it.number))
+        let is_evicted = evicted == Some(it.number);
+        it.end.is_some() && (is_small || is_sparse || is_evicted)
     };
-    (0..tracked.len()).find_map(|start| {
+
+    for start in 0..tracked.len() {
         let mut end = start;
-        let mut live = 0;
-        let mut kept = 0;
-        let mut files = 0;
-        let mut is_evicted = false;
+        let mut live_bytes = 0;
+        let mut summary_bytes = 0;
+        let mut file_bytes = 0;
+        let mut has_evicted = false;
         for next in tracked.range(start..).take_while(|it| is_candidate(it)) {
-            let is_full = live + next.live_bytes() > segment_bytes / 2
-                || files >= SEGMENTS_MAX * segment_bytes;
+            let is_full = live_bytes + next.live_bytes() > segment_bytes / 2
+                || file_bytes >= SEGMENTS_MAX * segment_bytes;
             if end > start && is_full {
                 break;
             }
+
             end += 1;
-            live += next.live_bytes();
-            files += next.file_bytes();
-            kept += next.unresolved.batches * RANGE_BYTES as u64;
-            is_evicted |= evicted == Some(next.number);
+            live_bytes += next.live_bytes();
+            file_bytes += next.file_bytes();
+            summary_bytes += next.unresolved.batches * RANGE_BYTES as u64;
+            has_evicted |= evicted == Some(next.number);
         }
-        let gain = files.saturating_sub(live + kept + OVERHEAD_BYTES);
-        (gain >= segment_bytes / 4 || is_evicted && gain > 0).then_some(start..end)
-    })
+
+        let gain = file_bytes.saturating_sub(live_bytes + summary_bytes + OVERHEAD_BYTES);
+        if gain >= segment_bytes / 4 || (has_evicted && gain > 0) {
+            return Some(start..end);
+        }
+    }
+
+    None
 }
 
 /// The trailer of a compacted segment file. Compaction leaves out resolved records, so the trailer
@@ -106,9 +114,15 @@ impl Summary {
             lost: self.lost.clone(),
             account_unknown: false,
         };
+
         let mut bytes = ledger::encode(self.first_record, &account).to_vec();
-        bytes.extend(self.kept.iter().flat_map(|it| [it.start, it.end]).flat_map(u64::to_le_bytes));
-        [&checksum::crc32c(&bytes).to_le_bytes()[..], &bytes].concat()
+        for records in &self.kept {
+            bytes.extend(records.start.to_le_bytes());
+            bytes.extend(records.end.to_le_bytes());
+        }
+
+        let crc = checksum::crc32c(&bytes).to_le_bytes();
+        [&crc[..], &bytes].concat()
     }
 
     /// Reads the summary at the end of a compacted segment, whose entire file is in `bytes`.
@@ -118,29 +132,76 @@ impl Summary {
     /// data, so that corruption of one of them is tolerated.
     pub(super) fn read(bytes: &SegmentBytes) -> Option<Self> {
         let by_header = bytes.segment.compacted().map(|it| it.summary_offset as usize);
-        let starts = [by_header, bytes.segment.committed().map(|it| DATA_START + it)];
-        let is_inside = |start: &usize| (DATA_START..=bytes.bytes_len()).contains(start);
-        starts.into_iter().flatten().filter(is_inside).find_map(|start| {
-            Self::decode(bytes.bytes(start..bytes.bytes_len()), &bytes.segment.address)
-        })
+        let by_committed = bytes.segment.committed().map(|it| DATA_START + it);
+        let file_end = bytes.bytes_len();
+
+        for start in [by_header, by_committed].into_iter().flatten() {
+            if !(DATA_START..=file_end).contains(&start) {
+                continue;
+            }
+            let summary = Self::decode(bytes.bytes(start..file_end), &bytes.segment.address);
+            if summary.is_some() {
+                return summary;
+            }
+        }
+        None
     }
 
+    /// Returns `None` unless `bytes` is an intact and consistent summary of the segment `address`.
     fn decode(bytes: &[u8], address: &Address) -> Option<Self> {
-        let (copy, ranges) = bytes.get(4..)?.split_at_checked(COPY_BYTES)?;
-        let (first_record, account) = ledger::decode(&array_at(copy, 0))?;
+        let (crc, rest) = bytes.split_first_chunk::<4>()?;
+        let (copy, ranges) = rest.split_first_chunk::<COPY_BYTES>()?;
+        let (first_record, account) = ledger::decode(copy)?;
+        if u32::from_le_bytes(*crc) != checksum::crc32c(rest) {
+            return None;
+        }
+        if account.instance != address.instance || account.released_through != address.segment {
+            return None;
+        }
+
         let ranges = ranges.chunks_exact(RANGE_BYTES);
-        let kept: Vec<Range<u64>> = ranges.map(|it| u64_at(it, 0)..u64_at(it, 8)).collect();
-        let bounds = kept.iter().flat_map(|it| [it.start, it.end]);
-        let is_valid = u32_at(bytes, 0) == checksum::crc32c(&bytes[4..])
-            && (account.instance, account.released_through) == (address.instance, address.segment)
-            && [first_record].into_iter().chain(bounds).chain([account.records]).is_sorted();
-        let Ledger { next_group: group, records: record, batches, counts, lost, .. } = account;
-        let undropped = [counts.delivered, counts.unconfirmed, counts.damaged].into_iter();
-        let kept_counts = is_valid.then(|| kept.iter().map(|it| it.end - it.start))?;
-        let count =
-            undropped.chain(counts.dropped).chain(kept_counts).try_fold(0, u64::checked_add)?;
-        let end = LogPosition { group, record, batches };
-        (count == record - first_record).then_some(Self { first_record, end, counts, lost, kept })
+        let summary = Self {
+            first_record,
+            end: LogPosition {
+                group: account.next_group,
+                record: account.records,
+                batches: account.batches,
+            },
+            counts: account.counts,
+            lost: account.lost,
+            kept: ranges.map(|it| u64_at(it, 0)..u64_at(it, 8)).collect(),
+        };
+
+        if !summary.is_ordered() {
+            return None;
+        }
+        if summary.record_count()? != summary.end.record - first_record {
+            return None;
+        }
+        Some(summary)
+    }
+
+    /// Whether the kept ranges are in order, do not overlap, and lie within the replaced segments.
+    fn is_ordered(&self) -> bool {
+        let mut next = self.first_record;
+        for records in &self.kept {
+            if records.start < next || records.end < records.start {
+                return false;
+            }
+            next = records.end;
+        }
+        next <= self.end.record
+    }
+
+    /// Returns the number of omitted and kept records, or `None` if it overflows. The ranges must
+    /// be ordered.
+    fn record_count(&self) -> Option<u64> {
+        let OutcomeCounts { delivered, unconfirmed, dropped, damaged } = self.counts;
+        let mut total: u64 = self.kept.iter().map(|it| it.end - it.start).sum();
+        for count in [delivered, unconfirmed, damaged].into_iter().chain(dropped) {
+            total = total.checked_add(count)?;
+        }
+        Some(total)
     }
 }
 
@@ -193,34 +254,46 @@ impl CompactedFile {
             body: frame.body(),
             body_crc: frame.body_crc(),
         };
+
         let mut records = frame.records();
-        if let Some((thinned, outcomes)) = thinned.as_ref().zip(outcomes.as_mut()) {
+        if let Some(thinned) = &thinned
+            && let Some(outcomes) = &mut outcomes
+        {
+            // The summary counts the resolved records that are cut off at either end.
             records = thinned.records.clone();
             self.summary.counts.add(&outcomes.counts());
             *outcomes = outcomes.slice(&records);
             self.summary.counts.subtract(&outcomes.counts());
+
             batch.first_record = records.start;
             batch.record_count = (records.end - records.start) as u32;
             batch.header = &thinned.header;
             batch.body = &thinned.body;
             batch.body_crc = checksum::crc32c(batch.body);
         }
+
         let mut frame_header = FrameHeader::of(&batch).ok_or(io::ErrorKind::InvalidData)?;
         if outcomes.as_ref().is_some_and(|outcomes| !outcomes.fit_a_table()) {
             frame_header = frame_header.without_table();
         }
+
         let mut bytes = frame_header.encode(&self.address, self.end, &batch).to_vec();
         bytes.resize(FRAME_TOPIC, 0);
         bytes.extend([batch.topic.as_bytes(), batch.header, batch.body].concat());
         bytes.resize(frame_header.frame_bytes as usize, 0);
+
         if let Some(send_state) = frame.send_state() {
             let words = format::encode_send_state(&self.address, self.end, 1, &send_state);
             put_words(&mut bytes[FRAME_SEND_STATES[0]..], &words);
         }
-        let table = bytes.len() - frame_header.table_bytes();
-        if let Some(outcomes) = outcomes.filter(|_| table < bytes.len()) {
-            put_words(&mut bytes[table..], &outcomes.table_words(&records).1);
+        if frame_header.has_table
+            && let Some(outcomes) = outcomes
+        {
+            let table_offset = bytes.len() - frame_header.table_bytes();
+            let (_, words) = outcomes.table_words(&records);
+            put_words(&mut bytes[table_offset..], &words);
         }
+
         self.file.write_all_at(&bytes, self.end as u64)?;
         self.end += bytes.len();
         self.summary.kept.push(records);
@@ -243,8 +316,10 @@ impl CompactedFile {
             self.summary.end = tracked.end.unwrap_or_default();
             last_segment = tracked.last;
         }
+
         let summary = self.summary.encode(&self.address);
         self.file.write_all_at(&summary, self.end as u64)?;
+
         let header = SegmentHeader {
             address: self.address,
             segment_bytes: (self.end + summary.len()) as u64,
@@ -254,6 +329,7 @@ impl CompactedFile {
         page.resize(DATA_START, 0);
         put_words(&mut page[COMMITTED..], &[format::committed_word(self.end - DATA_START)]);
         self.file.write_all_at(&page, 0)?;
+
         if is_durable { self.file.sync() } else { Ok(()) }
     }
 }

@@ -36,10 +36,15 @@ impl Scan {
         for mut rest in sections {
             while !rest.is_empty() {
                 let found = next_item(&bytes, &bytes.segment.address, rest.clone(), trust);
+
                 let skipped = rest.start..found.map_or(rest.end, |found| found.offset);
-                corrupt.extend(Some(skipped).filter(|it| !it.is_empty()));
-                rest.start = found.map_or(rest.end, |found| found.end());
-                items.extend(found);
+                if !skipped.is_empty() {
+                    corrupt.push(skipped);
+                }
+
+                let Some(found) = found else { break };
+                rest.start = found.end();
+                items.push(found);
             }
         }
         Self { bytes, items, corrupt, summary: None }
@@ -65,6 +70,7 @@ impl Scan {
             let sections = Sections::of(&bytes, &address, segment.committed()).ranges;
             let summary = Summary::read(&bytes);
             let scan = Self { summary, ..Self::of(bytes, sections, Trust::Nothing) };
+
             mappings += 1;
             if !segment.is_dead() || mappings == MAPPINGS_MAX {
                 return Ok(scan);

@@ -31,7 +31,10 @@ pub(crate) trait Disk: Debug + Send + std::marker::Sync {
     fn exists(&self, path: &Path) -> io::Result<bool>;
     /// Whether `path` is known not to exist. Other errors, such as a failing disk, prove nothing.
     fn is_missing(&self, path: &Path) -> bool {
-        self.exists(path).map_or_else(|it| it.kind() == io::ErrorKind::NotADirectory, |it| !it)
+        match self.exists(path) {
+            Ok(exists) => !exists,
+            Err(error) => error.kind() == io::ErrorKind::NotADirectory,
+        }
     }
     /// Renames `from`, replacing any file at `to`.
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()>;

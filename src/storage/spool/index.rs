@@ -184,6 +184,7 @@ impl Index {
     pub(super) fn insert(&mut self, key: QueueKey, entry: Entry) {
         let queue = self.queues.entry(key).or_default();
         queue.totals.add(&entry.totals());
+
         if let Some((_, run)) = queue.runs.range_mut(..entry.first_record).next_back() {
             let is_loaded = !run.entries.is_empty();
             if run.first.segment == entry.segment && run.totals.batches < RUN_FRAMES_MAX {
@@ -195,10 +196,13 @@ impl Index {
                 }
                 return;
             }
+
+            // The previous run is complete, and its entries can be read again when they are needed.
             if self.loaded >= LOADED_MAX {
                 self.loaded -= std::mem::take(&mut run.entries).len();
             }
         }
+
         let totals = entry.totals();
         let entries = [entry].into();
         let run = Run { first: entry, last: entry, totals, resolved: Vec::new(), entries };
@@ -212,9 +216,8 @@ impl Index {
     /// Index entries can be evicted from memory and rebuilt from the segment file. This note keeps
     /// the batch from being queued then.
     pub(super) fn skip(&mut self, key: &QueueKey, entry: &Entry) {
-        let queue = self.queues.get_mut(key);
-        if let Some((_, run)) =
-            queue.and_then(|it| it.runs.range_mut(..entry.first_record).next_back())
+        if let Some(queue) = self.queues.get_mut(key)
+            && let Some((_, run)) = queue.runs.range_mut(..entry.first_record).next_back()
             && run.first.segment == entry.segment
         {
             run.resolved.push(entry.first_record);
@@ -236,6 +239,7 @@ impl Index {
         if run.entries.is_empty() {
             return Err(Box::new(run.clone()));
         }
+
         let index = run.entries.partition_point(|entry| entry.records().end <= record);
         Ok(run.entries.get_mut(index))
     }
@@ -250,8 +254,10 @@ impl Index {
             }
             self.loaded = 0;
         }
+
         let Some(queue) = self.queues.get_mut(key) else { return };
         let Some((start, _)) = queue.run_from(run.first.first_record) else { return };
+
         queue.runs.remove(&start);
         queue.totals.subtract(&run.totals);
         if let Some((first, last)) = entries.first().copied().zip(entries.last().copied()) {
@@ -274,6 +280,7 @@ impl Index {
     pub(super) fn remove(&mut self, key: &QueueKey, entry: &Entry) {
         let Some(queue) = self.queues.get_mut(key) else { return };
         let Some((start, run)) = queue.run_from(entry.first_record) else { return };
+
         let index = run.entries.partition_point(|it| it.first_record < entry.first_record);
         run.entries.remove(index);
         if index > 0 {
@@ -281,9 +288,15 @@ impl Index {
         }
         run.totals.subtract(&entry.totals());
         match run.entries.front().zip(run.entries.back()) {
-            Some((first, last)) => (run.first, run.last) = (*first, *last),
-            None => drop(queue.runs.remove(&start)),
+            Some((first, last)) => {
+                run.first = *first;
+                run.last = *last;
+            }
+            None => {
+                queue.runs.remove(&start);
+            }
         }
+
         self.loaded -= 1;
         queue.totals.subtract(&entry.totals());
         if queue.runs.is_empty() {
@@ -327,8 +340,8 @@ pub(crate) struct QueueInfo {
 
 impl QueueInfo {
     fn of(queue: &Queue) -> Option<Self> {
-        let ((_, first), (_, last)) =
-            queue.runs.first_key_value().zip(queue.runs.last_key_value())?;
+        let (_, first) = queue.runs.first_key_value()?;
+        let (_, last) = queue.runs.last_key_value()?;
         let FrameTotals { bytes, error_bytes, .. } = queue.totals;
         Some(Self { oldest: first.first, newest: last.last, bytes, error_bytes })
     }

@@ -141,10 +141,10 @@ impl LedgerFile {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             Err(error) => return Err(error),
         };
-        Ok(read(&*file)?.map(|(generation, ledger)| {
-            let is_durable = directory.is_durable;
-            (LedgerFile { file, generation: generation + 1, is_durable }, ledger)
-        }))
+        let Some((generation, ledger)) = read(&*file)? else { return Ok(None) };
+
+        let is_durable = directory.is_durable;
+        Ok(Some((LedgerFile { file, generation: generation + 1, is_durable }, ledger)))
     }
 
     /// Returns the open file, which holds the send log after its first [`LEDGER_BYTES`].
@@ -196,6 +196,7 @@ pub(super) fn encode(generation: u64, ledger: &Ledger) -> [u8; COPY_BYTES] {
     bytes[0..8].copy_from_slice(&MAGIC);
     bytes[12..16].copy_from_slice(&VERSION.to_le_bytes());
     bytes[16..32].copy_from_slice(&ledger.instance.0);
+
     let words = [
         generation,
         ledger.released_through,
@@ -215,6 +216,7 @@ pub(super) fn encode(generation: u64, ledger: &Ledger) -> [u8; COPY_BYTES] {
     for (target, word) in bytes[WORDS..].chunks_exact_mut(8).zip(words) {
         target.copy_from_slice(&word.to_le_bytes());
     }
+
     let crc = checksum::crc32c(&bytes[12..]);
     bytes[8..12].copy_from_slice(&crc.to_le_bytes());
     bytes
@@ -224,13 +226,16 @@ pub(super) fn encode(generation: u64, ledger: &Ledger) -> [u8; COPY_BYTES] {
 /// invalid. Counts are checked even if the checksum matches, so that later additions cannot
 /// overflow.
 pub(super) fn decode(bytes: &[u8; COPY_BYTES]) -> Option<(u64, Ledger)> {
-    let good = bytes[0..8] == MAGIC
-        && u32_at(bytes, 8) == checksum::crc32c(&bytes[12..])
-        && u32_at(bytes, 12) == VERSION;
-    let word = |index: usize| u64_at(bytes, WORDS + 8 * index);
-    if !good || (0..WORD_COUNT).any(|index| word(index) > COUNT_MAX) {
+    let is_intact = bytes[0..8] == MAGIC && u32_at(bytes, 8) == checksum::crc32c(&bytes[12..]);
+    if !is_intact || u32_at(bytes, 12) != VERSION {
         return None;
     }
+
+    let word = |index: usize| u64_at(bytes, WORDS + 8 * index);
+    if (0..WORD_COUNT).any(|index| word(index) > COUNT_MAX) {
+        return None;
+    }
+
     let instance = InstanceId(array_at(bytes, 16));
     let mut lost = LostRanges::default();
     for index in (COUNT_WORDS..WORD_COUNT).step_by(LOST_WORDS) {
@@ -241,6 +246,7 @@ pub(super) fn decode(bytes: &[u8; COPY_BYTES]) -> Option<(u64, Ledger)> {
         // Unused entries are empty ranges, which `add` ignores.
         lost.add(Loss { instance, records: word(index)..word(index + 1), cause });
     }
+
     let ledger = Ledger {
         instance,
         released_through: word(1),

@@ -59,9 +59,9 @@
 //! # Segments
 //!
 //! A group is never split across commits, because its source positions cover all of it. Segments
-//! are released in order once all their batches are resolved: the ledger is written first, then up
-//! to four files are kept for reuse. Segments start at 64 KiB and grow with recent traffic and the
-//! backlog, up to `spool.segment_bytes`. After 5 to 10 idle seconds the spare files are removed.
+//! are released in order once all their batches are resolved: the ledger is written first, then a
+//! few files are kept for reuse. Segments start at [`FIRST_SEGMENT_BYTES`] and grow with recent
+//! traffic and the backlog, up to `spool.segment_bytes`. An idle spool removes its spare files.
 //!
 //! The reader indexes unresolved frames by *queue*. The sender names records by number, not by file
 //! position, so frames can move at any time. Compaction relies on that. The quota counts allocated
@@ -69,35 +69,32 @@
 //!
 //! # Storage failures
 //!
-//! * In memory mode the disk is retried with a backoff of 100 ms to 5 s. Counters in the arena tell
-//!   recovery which records were lost with the memory.
+//! * In memory mode the disk is retried with a backoff. Counters in the arena tell recovery
+//!   which records were lost with the memory.
 //! * A failed fsync is never retried in place, since the kernel may have marked the pages clean.
 //! * The SIGBUS handler maps a zero page. Checksums then determine which batches are intact.
 //!
 //! Each failure has a behaviour, and a statistic that shows it:
 //!
-//! * Unusable path or permissions: Opening the client fails.
-//! * Disk full, read-only or failing: Delivery continues from memory, up to
-//!   `spool.memory_bytes_max`, until the disk recovers. Exiting or crashing loses those batches.
-//!   * Statistic: `spool_memory_mode`, `lost_at_close`.
-//! * Disk hangs: The rings fill. Closing abandons each stuck thread 10 s after its deadline.
-//!   * Statistic: `refused`.
-//! * fsync fails: The segment is copied to a new file.
-//!   * Statistic: `spool_segments_rehomed`.
-//! * Spool corrupt or truncated: Intact batches are delivered; the rest is reported and
-//!   quarantined.
-//!   * Statistic: `damaged`, `spool_damages`.
-//! * Directory or current segment removed: Open files are recreated within about 2 s, or at close.
-//!   A crash before that loses them.
-//!   * Statistic: `spool_memory_entries`.
-//! * Arena truncated: It is replaced. Its records and its counts of refused calls are lost. Only
-//!   records that the statistics already included count as `damaged`. The client closes after 64
-//!   replacements.
-//!   * Statistic: `arena_is_lost`.
-//! * Shared memory fills up: The rings stop growing, so bursts are refused sooner.
-//!   * Statistic: `refused`.
-//! * No shared memory: Rings use private memory and do not survive a crash.
-//!   * Statistic: `arena_is_private`.
+//! | Failure | Behaviour | Statistic |
+//! |---|---|---|
+//! | Unusable path or permissions | Opening the client fails. | |
+//! | Disk full, read-only or failing | Delivery continues from memory. | `spool_memory_mode` |
+//! | Disk hangs | The rings fill. | `refused` |
+//! | fsync fails | The segment is copied to a new file. | `spool_segments_rehomed` |
+//! | Spool corrupt or truncated | Intact batches are delivered. | `damaged`, `spool_damages` |
+//! | Directory or current segment removed | Open files are recreated. | `spool_memory_entries` |
+//! | Arena truncated | It is replaced. | `arena_is_lost` |
+//! | Shared memory fills up | The rings stop growing, so bursts are refused sooner. | `refused` |
+//! | No shared memory | Rings use private memory, and a crash loses them. | `arena_is_private` |
+//!
+//! Memory holds up to `spool.memory_bytes_max` until the disk recovers. Exiting or crashing loses
+//! those batches (`lost_at_close`). If the disk hangs, closing abandons each stuck thread 10 s
+//! after its deadline. Corrupt data is reported and quarantined. Removed files are recreated within
+//! about 2 s, or at close, and a crash before that loses them.
+//!
+//! With a truncated arena, its records and its counts of refused calls are lost. Only records that
+//! the statistics already included count as `damaged`. The client closes after 64 replacements.
 //!
 //! Recovery works on a full disk, unless that disk is btrfs, which needs free space even to
 //! overwrite, or tmpfs is full too. In those cases it waits for space, and on a read-only disk for
@@ -229,6 +226,7 @@ fn create_on(
     let directory = Directory::new(disk, dir, options);
     let ledger = empty_ledger(instance, false);
     let shared = SharedState::new(0, 0, 0);
+
     let ledger_file = match create_files(&directory, &ledger) {
         Ok(file) => Some(file),
         Err(error) if options.memory_bytes_max > 0 => {
@@ -237,6 +235,7 @@ fn create_on(
         }
         Err(error) => return Err(error),
     };
+
     let quarantine = Quarantine::of(&directory, options.bytes_max);
     let ledger = (ledger_file, ledger);
     let log = SegmentLog::new(directory, options, shared, ledger, quarantine, VecDeque::new());
@@ -271,6 +270,7 @@ fn recover_on(disk: Arc<dyn Disk>, dir: &Path, options: &Options) -> Result<Reco
     disk.make_directory(dir).map_err(SpoolError::io("use the directory", dir))?;
     let directory = Directory::new(disk, dir, options);
     let mut quarantine = Quarantine::of(&directory, options.bytes_max);
+
     let unrecovered = OrphanedFiles::read(&directory)?;
     let found = LedgerFile::open(&directory).map_err(SpoolError::io("open the ledger in", dir))?;
     let ledger = found.as_ref().map(|(_, ledger)| ledger);
@@ -278,10 +278,12 @@ fn recover_on(disk: Arc<dyn Disk>, dir: &Path, options: &Options) -> Result<Reco
         .map(|ledger| ledger.instance)
         .or_else(|| unrecovered.instance())
         .ok_or_else(|| SpoolError::NotASpool { path: dir.to_owned() })?;
+
     let mut ordered = unrecovered.finish(instance, ledger, &mut quarantine)?;
     if options.is_trimmed {
         ordered.trim(&directory);
     }
+
     let (ledger_file, ledger) = match found {
         Some((file, ledger)) => (Some(file), ledger),
         None => match replace_ledger(&directory, instance, &mut quarantine, &mut ordered.report) {
@@ -296,13 +298,15 @@ fn recover_on(disk: Arc<dyn Disk>, dir: &Path, options: &Options) -> Result<Reco
             Err(error) => return Err(error),
         },
     };
+
     let end = LogPosition {
         group: ordered.tail.next_group.max(ledger.next_group),
         record: ordered.tail.next_record.max(ledger.records),
         batches: ordered.tail.batches.max(ledger.batches),
     };
-    ordered.report.tail_unknown =
-        ordered.tail.tail_unknown || ledger.account_unknown && ordered.tail.items == 0;
+    let has_no_numbers = ledger.account_unknown && ordered.tail.items == 0;
+    ordered.report.tail_unknown = ordered.tail.tail_unknown || has_no_numbers;
+
     let shared = SharedState::new(end.record, end.batches, ordered.segment_bytes);
     let ledger = (ledger_file, ledger);
     let log = SegmentLog::new(directory, options, shared, ledger, quarantine, ordered.tracked);
@@ -336,11 +340,13 @@ pub(crate) fn remove_drained(mut writer: Writer, mut reader: Reader) -> Result<b
         reader.persist();
         return Ok(false);
     }
+
     let directory = writer.directory();
     if !directory.exists() {
         // The directory was never created, or has been removed.
         return Ok(true);
     }
+
     reader.release_all()?;
     recovery::remove_files(directory)?;
     Ok(true)
@@ -370,6 +376,7 @@ fn replace_ledger(
         let path = quarantine.take(&path).map_err(SpoolError::io("quarantine", &path))?;
         report.set_aside.push(SetAside { path, reason: SetAsideReason::Unreadable });
     }
+
     let ledger = empty_ledger(instance, true);
     let file = LedgerFile::create(directory, &ledger)
         .map_err(SpoolError::io("create the ledger in", &directory.path))?;

@@ -53,6 +53,7 @@ impl Options {
             let allowed = "a multiple of 4096 from 65536 to 1073741824";
             return refuse("segment_bytes", segment_bytes, allowed);
         }
+
         // One segment is written while the previous one is read.
         if self.bytes_max / segment_bytes < 2 {
             return refuse("bytes_max", self.bytes_max, "at least two segments");

@@ -84,11 +84,16 @@ impl Outcomes {
     pub(crate) fn from_part(records: Range<u64>, part: SplitProgress) -> Self {
         let count = (records.end - records.start) as u32;
         let first = part.first.min(count.saturating_sub(1));
+
         let is_sparse = part.rewrite & SPARSE != 0 && part.count > 0;
         let is_unresolved = |offset: u32| {
-            let bit = || offset / part.count.div_ceil(i64::BITS);
-            !is_sparse || offset == 0 || offset < part.count && part.time_ms >> bit() & 1 == 1
+            if !is_sparse || offset == 0 {
+                return true;
+            }
+            let block = offset / part.count.div_ceil(i64::BITS);
+            offset < part.count && (part.time_ms >> block) & 1 == 1
         };
+
         let states = (0..count).map(|index| match index.checked_sub(first) {
             None if index < part.rejected => REJECTED_PLACEHOLDER,
             Some(offset) if is_unresolved(offset) => STATE_STORED,
@@ -176,7 +181,9 @@ impl Outcomes {
     /// which.
     pub(super) fn dropped(&self) -> impl Iterator<Item = (Range<u64>, DropReason)> {
         self.runs(&self.records()).filter_map(|(records, state)| {
-            Some((records, *DropReason::ALL.get(usize::from(state.checked_sub(STATE_DROPPED)?))?))
+            let number = state.checked_sub(STATE_DROPPED)?;
+            let reason = DropReason::ALL.get(usize::from(number))?;
+            Some((records, *reason))
         })
     }
 

@@ -31,11 +31,12 @@ pub(crate) struct Quarantine {
 
 impl Quarantine {
     /// Returns a handle to the `quarantine/` subdirectory of `spool`, which keeps corrupt data for
-    /// inspection. Corrupt bytes are copied there only while its total size stays within both 64
-    /// MiB and a quarter of the spool's quota, `spool_bytes_max`.
+    /// inspection. Corrupt bytes are copied there only while its total size stays within both
+    /// [`BYTES_MAX`] and a quarter of the spool's quota, `spool_bytes_max`.
     pub(crate) fn of(spool: &Directory, spool_bytes_max: u64) -> Self {
         let disk = Arc::clone(&spool.disk);
         let dir = spool.path.join(QUARANTINE_DIR);
+
         let files = disk.list(&dir).unwrap_or_default();
         let bytes = |path: &PathBuf| disk.open(path).and_then(|file| file.bytes_len()).ok();
         let used: u64 = files.iter().filter_map(bytes).sum();
@@ -62,6 +63,7 @@ impl Quarantine {
         let Some(bytes_left) = self.bytes_left.checked_sub(bytes.len() as u64) else {
             return Ok(());
         };
+
         let path = self.free_path(&format!("{number:020}-{offset}.bytes"))?;
         self.disk.create(&path)?.write_all_at(bytes, 0)?;
         self.bytes_left = bytes_left;

@@ -90,6 +90,7 @@ impl OrphanedFiles {
                 Err(_) => unreadable.push(path),
             }
         }
+
         sort::by(&mut files, |left, right| left.0.cmp(&right.0));
         crash_point(Point::RecoveryRead);
         Ok(OrphanedFiles { directory: directory.clone(), files, unreadable })
@@ -116,6 +117,7 @@ impl OrphanedFiles {
         self.reject_misplaced_headers(instance)?;
         let info: Vec<FileInfo> = self.files.iter().map(|(_, info)| info.clone()).collect();
         let triage = triage(&info, instance, released_through);
+
         let mut report = Report { ledger_lost: ledger.is_none(), ..Report::default() };
         for path in &self.unreadable {
             set_aside(path, SetAsideReason::Unreadable, quarantine, &mut report)?;
@@ -130,23 +132,26 @@ impl OrphanedFiles {
             remove(&self.directory, &self.directory.path.join(name))?;
         }
         crash_point(Point::RecoveryCleaned);
+
         let mut tracked = VecDeque::new();
         let mut segment_bytes = 0;
         for (number, path, info) in self.rename_kept(&triage)? {
             let address = Address { instance, segment: number };
             if info.header.is_err() {
                 report.segments_scanned += 1;
-                if scan_segment(&self.directory, &path, &address)?.1.items == 0 {
+                if scan_segment(&self.directory, &path, &address)?.tail.items == 0 {
                     set_aside(&path, SetAsideReason::Unreadable, quarantine, &mut report)?;
                     continue;
                 }
             }
+
             segment_bytes += info.bytes;
             let committed_bytes = info.committed.map_or(info.bytes, |bytes| bytes as u64);
             let content = Content::Closed { path, file_bytes: info.bytes, committed_bytes };
             let last = info.last_segment().unwrap_or(number);
             tracked.push_back(SegmentState { last, ..SegmentState::new(number, content) });
         }
+
         let (tail, newest_bytes) =
             scan_tail(&self.directory, instance, &mut tracked, &mut segment_bytes, &mut report)?;
         report.segments = tracked.len();
@@ -168,10 +173,14 @@ impl OrphanedFiles {
             let has_other_address = header.address != named
                 && info.committed != Some(0)
                 && is_segment_length(info.bytes);
-            if has_other_address
-                && scan_segment(&self.directory, path, &header.address)?.1.items == 0
-                && scan_segment(&self.directory, path, &named)?.1.items > 0
-            {
+            if !has_other_address {
+                continue;
+            }
+
+            let is_valid_at = |address: &Address| {
+                scan_segment(&self.directory, path, address).map(|scan| scan.tail.items > 0)
+            };
+            if !is_valid_at(&header.address)? && is_valid_at(&named)? {
                 info.header = Err(SegmentHeaderFault::Damaged);
             }
         }
@@ -196,6 +205,7 @@ impl OrphanedFiles {
             }
             kept.push((*number, right, info.clone()));
         }
+
         for (between, right) in misnamed {
             rename(&self.directory, &between, &right)?;
         }
@@ -221,15 +231,17 @@ fn scan_tail(
         index -= 1;
         let Content::Closed { path, file_bytes, .. } = &tracked[index].content else { continue };
         let address = Address { instance, segment: tracked[index].number };
-        let (sections, tail, is_trimmable) = scan_segment(directory, path, &address)?;
+        let SegmentScan { sections, tail, is_trimmable } = scan_segment(directory, path, &address)?;
         report.segments_scanned += 1;
         tail_unknown |= tail.tail_unknown;
+
         if tail.items > 0 {
             let is_trimmable = is_trimmable && !tail_unknown && index + 1 == tracked.len();
             let end = sections.ranges.back().filter(|_| is_trimmable).map(|last| last.end);
             let bytes = end.map(|end| end.next_multiple_of(DATA_START) as u64);
             return Ok((TailScan { tail_unknown, ..tail }, bytes));
         }
+
         if sections.ranges.is_empty() {
             // The segment was activated, but the process died before its first group.
             remove(directory, path)?;
@@ -240,22 +252,29 @@ fn scan_tail(
     Ok((TailScan { tail_unknown, ..TailScan::default() }, None))
 }
 
-/// Scans the whole segment file at `path`, and returns three results:
-///
-/// * The byte ranges that hold committed data.
-/// * The group, record and batch numbers that follow that data.
-/// * Whether the file can safely be truncated after that data.
+/// What a scan of a whole segment file has found.
+struct SegmentScan {
+    /// The byte ranges that hold committed data.
+    sections: Sections,
+    /// The group, record and batch numbers that follow that data.
+    tail: TailScan,
+    /// Whether the file can safely be truncated after that data.
+    is_trimmable: bool,
+}
+
 fn scan_segment(
     directory: &Directory,
     path: &Path,
     address: &Address,
-) -> Result<(Sections, TailScan, bool), SpoolError> {
+) -> Result<SegmentScan, SpoolError> {
     let opened = retry_read(|| Segment::open(directory, path.to_owned(), *address));
     let segment = Arc::new(opened.map_err(SpoolError::io("open", path))?);
     let bytes = retry_read(|| segment.load(0..segment.view.len()));
     let bytes = bytes.map_err(SpoolError::io("read", path))?;
+
     let sections = Sections::of(&bytes, address, segment.committed());
     let mut tail = TailScan::of(&bytes, address, &sections);
+
     let summary = Summary::read(&bytes);
     let is_trimmable = summary.is_none() && !segment.is_dead();
     if let Some(Summary { end, .. }) = summary {
@@ -265,7 +284,8 @@ fn scan_segment(
         // Only the summary knew how many records were omitted after the last frame.
         tail.tail_unknown |= segment.compacted().is_some();
     }
-    Ok((sections, tail, is_trimmable))
+
+    Ok(SegmentScan { sections, tail, is_trimmable })
 }
 
 fn set_aside(
@@ -320,6 +340,7 @@ fn read_info(disk: &dyn Disk, path: &Path) -> io::Result<FileInfo> {
     let bytes = file.bytes_len()?;
     let length = usize::try_from(bytes).unwrap_or(usize::MAX).min(HEAD_BYTES);
     file.read_exact_at(&mut start[..length], 0)?;
+
     let stem = path.file_stem().and_then(|stem| stem.to_str());
     let digits = stem.filter(|stem| stem.len() == 20 && stem.bytes().all(|b| b.is_ascii_digit()));
     Ok(FileInfo {
@@ -390,11 +411,13 @@ fn triage(files: &[FileInfo], instance: InstanceId, released_through: u64) -> Tr
                 continue;
             }
         };
+
         triage.next_segment = triage.next_segment.max(number + 1);
         if number <= released_through {
             triage.free.push(index);
             continue;
         }
+
         let duplicate = match triage.keep.get(&number) {
             // Of two files with the same header, the one with the matching name is the original.
             Some(other) if file.number == Some(number) => {
@@ -410,6 +433,7 @@ fn triage(files: &[FileInfo], instance: InstanceId, released_through: u64) -> Tr
         };
         triage.set_aside.push((duplicate, SetAsideReason::Duplicate(number)));
     }
+
     // A compaction was interrupted before it had removed the segments that it replaces.
     let mut covered_through = 0;
     triage.keep.retain(|number, index| {
@@ -440,26 +464,28 @@ fn identify(
         Err(SegmentHeaderFault::Version(version)) => {
             return Err(SetAsideReason::OtherVersion(version));
         }
-        // The process died while rewriting the header of a released segment for reuse.
-        Err(SegmentHeaderFault::Damaged) if named.is_some_and(|n| n <= released_through) => {
-            return named.ok_or(SetAsideReason::Name);
-        }
         Err(SegmentHeaderFault::Damaged) => {
-            // Frame checksums cover the instance and segment number, so trying the name is safe.
             return match named {
+                // The process died while rewriting the header of a released segment for reuse.
+                Some(number) if number <= released_through => Ok(number),
+                // Frame checksums cover the segment's address, so trying the name is safe.
                 Some(number) if is_segment_length(file.bytes) => Ok(number),
                 Some(_) => Err(SetAsideReason::Length(file.bytes)),
                 None => Err(SetAsideReason::Name),
             };
         }
     };
+
     if header.address.instance != instance {
         return Err(SetAsideReason::OtherInstance(header.address.instance));
     }
     if !is_segment_length(file.bytes) {
         return Err(SetAsideReason::Length(file.bytes));
     }
-    Some(header.address.segment).filter(countable).ok_or(SetAsideReason::Name)
+    if !countable(&header.address.segment) {
+        return Err(SetAsideReason::Name);
+    }
+    Ok(header.address.segment)
 }
 
 fn is_segment_length(bytes: u64) -> bool {

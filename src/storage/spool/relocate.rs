@@ -26,10 +26,12 @@ pub(crate) fn copy_to_new_file(segment: &Segment, directory: &Directory) -> io::
         let _ = directory.disk.remove(&copy);
         return Err(error);
     }
+
     let path = directory.path.join(segment_name(segment.address.segment));
     directory.disk.rename(&copy, &path)?;
     directory.sync()?;
     crash_point(Point::SegmentCopied);
+
     let moved = Segment::open(directory, path, segment.address)?;
     Ok(moved.with_start(segment.start))
 }
@@ -40,11 +42,13 @@ fn write_copy(segment: &Segment, directory: &Directory, copy: &Path) -> io::Resu
     directory.disk.clear(copy)?;
     // `pwrite` reports failures as errors, and a single pass gains nothing from a mapping.
     let file = directory.disk.allocate(copy, bytes as u64)?;
+
     let mut piece = vec![0; PIECE_BYTES];
     for at in (0..bytes).step_by(PIECE_BYTES) {
         let piece = &mut piece[..PIECE_BYTES.min(bytes - at)];
         segment.view.read_into(at, piece)?;
         file.write_all_at(piece, at as u64)?;
     }
+
     if directory.is_durable { file.sync() } else { Ok(()) }
 }

@@ -128,12 +128,14 @@ impl Sections {
             ranges.push_back(DATA_START..end.max(DATA_START));
             return Sections { ranges, committed_fits: false };
         };
+
         let stored_end = DATA_START + committed;
         let committed_end =
             straddling_group_end(source, address, stored_end, end).unwrap_or(stored_end);
         if committed > 0 {
             ranges.push_back(DATA_START..committed_end);
         }
+
         let mut offset = committed_end;
         while offset < end {
             match whole_group_at(source, address, offset, end) {
@@ -177,6 +179,7 @@ impl TailScan {
     ) -> TailScan {
         let mut tail = TailScan { tail_unknown: !sections.committed_fits, ..TailScan::default() };
         let mut positions = BTreeMap::<PartId, u64>::new();
+
         for section in &sections.ranges {
             let mut offset = section.start;
             while let Some(found) = next_item(source, address, offset..section.end, Trust::Nothing)
@@ -197,6 +200,7 @@ impl TailScan {
             }
             tail.tail_unknown |= offset < section.end;
         }
+
         tail.positions =
             positions.into_iter().map(|(part, place)| SourcePosition { part, place }).collect();
         tail
@@ -220,25 +224,35 @@ impl TailScan {
     }
 }
 
+/// A valid send state, and where it is saved.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct SendStateCopy {
+    /// Which of the batch's two places holds it: 0 or 1.
+    pub place: usize,
+    /// The write counter, which may wrap.
+    pub generation: u32,
+    pub send_state: SendState,
+}
+
 /// Returns the current send state of the batch at `offset` of the segment `address`, or `None` if
 /// it has no valid one.
 ///
-/// `words` holds the batch's two places for a send state, which are written alternately. The result
-/// is the index of the newer valid one, its write counter and its contents.
+/// `words` holds the batch's two places for a send state, which are written alternately.
 pub(crate) fn newest_send_state(
     address: &Address,
     offset: usize,
     words: &[[u64; SEND_STATE_WORDS]; 2],
-) -> Option<(usize, u32, SendState)> {
-    let copies = [0, 1].map(|copy| {
-        let decoded = format::decode_send_state(address, offset, &words[copy]);
-        decoded.map(|(generation, send_state)| (copy, generation, send_state))
+) -> Option<SendStateCopy> {
+    let copies = [0, 1].map(|place| {
+        let (generation, send_state) = format::decode_send_state(address, offset, &words[place])?;
+        Some(SendStateCopy { place, generation, send_state })
     });
+
     match copies {
         // Serial-number comparison: the generation may wrap.
         [Some(first), Some(second)] => {
-            let second_is_newer = second.1.wrapping_sub(first.1).cast_signed() > 0;
-            Some(if second_is_newer { second } else { first })
+            let lead = second.generation.wrapping_sub(first.generation).cast_signed();
+            Some(if lead > 0 { second } else { first })
         }
         [first, second] => first.or(second),
     }
@@ -316,6 +330,7 @@ fn whole_group_at<S: ScanSource + ?Sized>(
     if group_end > end {
         return None;
     }
+
     let mut at = offset + header.header_bytes();
     for _ in 0..header.batch_count {
         if at + FRAME_HEADER_BYTES > group_end {

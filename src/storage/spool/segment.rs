@@ -67,15 +67,13 @@ pub(crate) struct SegmentBytes {
 pub(crate) struct FrameState {
     /// The outcome of the batch as a whole, as one of the `STATE_*` values.
     pub state: u8,
-    /// The batch's current send state, or `None` if none is saved. A batch has two places for it,
-    /// which are written alternately. The tuple holds the index of the current place (0 or 1), its
-    /// write counter, and the send state.
-    newest: Option<(usize, u32, SendState)>,
+    /// The batch's current send state, or `None` if none is saved.
+    newest: Option<scan::SendStateCopy>,
 }
 
 impl FrameState {
     pub(crate) fn send_state(&self) -> Option<SendState> {
-        self.newest.map(|(_, _, send_state)| send_state)
+        self.newest.map(|copy| copy.send_state)
     }
 }
 
@@ -154,11 +152,13 @@ impl Segment {
         if !matches!(self.view, StoreReader::File(_)) {
             return Ok(SegmentBytes { segment, copy: None });
         }
+
         let mut bytes = Vec::new();
         bytes
             .try_reserve_exact(range.len())
             .map_err(|_| io::Error::from_raw_os_error(libc::ENOMEM))?;
         bytes.resize(range.len(), 0);
+
         // A relocated segment is read from its replacement, because the kernel may have discarded
         // the pages that it failed to write.
         self.newest_copy().view.read_into(range.start, &mut bytes)?;
@@ -240,6 +240,7 @@ impl Segment {
             let first = (copy - FRAME_STATE) / 8;
             std::array::from_fn(|index| words[first + index])
         });
+
         let newest = scan::newest_send_state(&self.address, offset, &copies);
         FrameState { state: format::state_number(words[0]), newest }
     }
@@ -260,12 +261,13 @@ impl Segment {
     ///
     /// As for [`StoreReader::store_words`]. This process still sees the new value.
     pub(crate) fn set_send_state(&self, offset: usize, send_state: &SendState) -> io::Result<()> {
-        let (copy, generation) = match self.frame_state(offset).newest {
-            Some((copy, generation, _)) => (1 - copy, generation.wrapping_add(1)),
+        let (place, generation) = match self.frame_state(offset).newest {
+            Some(newest) => (1 - newest.place, newest.generation.wrapping_add(1)),
             None => (0, 1),
         };
         let words = format::encode_send_state(&self.address, offset, generation, send_state);
-        let at = offset + FRAME_SEND_STATES[copy];
+        let at = offset + FRAME_SEND_STATES[place];
+
         // The first word, with the checksum, is stored last, so a torn copy is invalid.
         if cfg!(feature = "crash_points") {
             self.store_words(at + 8, &words[1..])?;
@@ -405,6 +407,7 @@ impl FreeSegment {
             Ok(path) => path,
             Err(error) => return Err((self, error)),
         };
+
         let (writer, view) = self.store.split(DATA_START);
         let has_failed = Arc::<AtomicBool>::default();
         let shared = Arc::clone(&has_failed);
@@ -420,12 +423,14 @@ impl FreeSegment {
     ) -> io::Result<Option<PathBuf>> {
         self.store.store_committed(format::committed_word(0))?;
         crash_point(Point::SegmentEmptied);
+
         // SeqCst: keeps the compiler from moving the header's bytes before the store above.
         fence(Ordering::SeqCst);
         let header =
             SegmentHeader { address, segment_bytes: self.segment_bytes(), compacted: None };
         self.store.write(0, &header.encode())?;
         crash_point(Point::HeaderWritten);
+
         let Some(old) = &self.path else { return Ok(None) };
         let path = directory.path.join(segment_name(address.segment));
         directory.disk.rename(old, &path)?;

@@ -13,8 +13,9 @@
 //! partition therefore reach the file in order.
 //!
 //! Batches without sequence numbers are not saved. A batch is also sent unsaved if the ledger file
-//! does not exist, cannot be written or has reached its size limit. After a crash, its records may
-//! then be duplicated.
+//! does not exist, cannot be written or has reached [`FILE_BYTES_MAX`]. The log is not synced.
+//! After a crash, a batch whose entry is missing or corrupt is sent again under new numbers, and
+//! may be duplicated.
 //!
 //! # Layout
 //!
@@ -42,9 +43,6 @@
 //!   keeps them, 1 caps them at `time`, 2 sets them to `time`.
 //! * `origin` has bit 31 set if known, a 15-bit hash of the cluster ID and a 16-bit hash of the
 //!   topic ID. An unknown hash is 0.
-//!
-//! The log is not synced, and the file is limited to 32 MiB. A batch whose entry is lost, corrupt
-//! or does not fit is sent again under new numbers after a crash, and may be duplicated.
 //!
 //! The cluster and topic are recorded because a producer ID means nothing elsewhere.
 
@@ -148,6 +146,7 @@ impl SavedBatch {
     fn encode(&self, bytes: &mut [u8]) {
         let state = format::state_word(self.outcome.map_or(STATE_STORED, Resolution::state));
         let (head, ranges) = bytes.split_at_mut(HEAD_BYTES);
+
         let mut put = |at: usize, field: &[u8]| head[at..at + field.len()].copy_from_slice(field);
         put(0, &ENTRY_MAGIC);
         put(STATE, &state.to_le_bytes());
@@ -161,9 +160,9 @@ impl SavedBatch {
         put(48, &self.offset_min.to_le_bytes());
         put(56, &(self.records.len() as u32).to_le_bytes());
         put(60, &(self.evidence as u32).to_le_bytes());
-        for (place, records) in
-            ranges.as_chunks_mut::<RANGE_BYTES>().0.iter_mut().zip(&self.records)
-        {
+
+        let (places, _) = ranges.as_chunks_mut::<RANGE_BYTES>();
+        for (place, records) in places.iter_mut().zip(&self.records) {
             place[..8].copy_from_slice(&records.start.to_le_bytes());
             place[8..].copy_from_slice(&((records.end - records.start) as u32).to_le_bytes());
         }
@@ -176,16 +175,22 @@ impl SavedBatch {
         if !is_valid_block(bytes, ENTRY_MAGIC) || count == 0 {
             return None;
         }
-        let range = |it: &[u8]| {
-            let first = u64_at(it, 0);
-            let count = u64::from(u32_at(it, 8));
-            (first < COUNT_MAX && count > 0).then(|| first..first + count)
-        };
+
+        let mut records = Vec::new();
+        for range in bytes[HEAD_BYTES..].chunks(RANGE_BYTES) {
+            let first = u64_at(range, 0);
+            let count = u64::from(u32_at(range, 8));
+            if first >= COUNT_MAX || count == 0 {
+                return None;
+            }
+            records.push(first..first + count);
+        }
+
         let evidence =
             [Evidence::Inconclusive, Evidence::SplitPart, Evidence::Appended, Evidence::Overtaken];
         let state = format::state_number(u64_at(bytes, STATE));
         Some(Self {
-            records: bytes[HEAD_BYTES..].chunks(RANGE_BYTES).map(range).collect::<Option<_>>()?,
+            records,
             producer_id: u64_at(bytes, 16).cast_signed(),
             epoch: i16::from_le_bytes(array_at(bytes, 24)),
             rewrite: u16::from_le_bytes(array_at(bytes, 26)),
@@ -214,60 +219,91 @@ impl SavedBatch {
     /// The exception is a batch whose first frame holds an outcome, which is always kept. That
     /// outcome was saved before any of the batch's frames was marked as resolved.
     pub(super) fn from_send_states(frames: &[(Range<u64>, SendState)]) -> Vec<Self> {
-        let mut batches: BTreeMap<u64, (Self, u32)> = BTreeMap::new();
+        // The key is the first record of the batch's first frame.
+        let mut batches: BTreeMap<u64, LegacyBatch> = BTreeMap::new();
         for (records, send_state) in frames {
-            let SendState { producer_id, epoch, base_sequence, partition, part, .. } = *send_state;
-            let mut batch = Self {
-                records: vec![records.clone()],
-                partition,
-                producer_id,
-                epoch,
-                base_sequence,
-                cluster_topic: send_state.cluster_topic,
-                rewrite: part.rewrite & !PASSED,
-                time_ms: part.time_ms,
-                evidence: if part.rewrite & PASSED != 0 {
-                    Evidence::Appended
-                } else {
-                    Evidence::Inconclusive
-                },
-                ..Self::default()
-            };
+            let mut batch = Self::from_send_state(records, send_state);
+            let part = send_state.part;
+
             // A frame of a merged batch is sent whole, and its part holds other fields: its role (1
             // follower, 2 head, 3 and 4 head with an outcome), the codec, the batch's number of
             // frames, and the first record of a follower's head.
             let role = usize::from(part.rewrite >> 8 & 0xf);
             let codec = part.rewrite >> 12;
             let frames = part.rejected;
-            let head = part.time_ms.cast_unsigned();
-            if part.count > 0 || !(1..=4).contains(&role) {
+            let head_record = part.time_ms.cast_unsigned();
+
+            let is_merged = part.count == 0 && (1..=4).contains(&role);
+            if !is_merged {
                 let first = (records.start + u64::from(part.first)).min(records.end - 1);
                 let end = if part.count == 0 { records.end } else { first + u64::from(part.count) };
                 batch.records[0] = first..end.min(records.end);
-                batches.insert(records.start, (batch, 1));
+                batches.insert(records.start, LegacyBatch { batch, frames: 1 });
                 continue;
             }
+
             batch.rewrite = 1 + codec;
             batch.time_ms = 0;
             batch.outcome = role.checked_sub(3).map(|index| OUTCOMES[index]);
+            let merged = LegacyBatch { batch, frames };
             if role > 1 {
-                batches.insert(records.start, (batch, frames));
-            } else if let Some((head, head_frames)) = batches.get_mut(&head) {
-                // A follower may be left over from an earlier batch with the same head.
-                let next = head.base_sequence.wrapping_add(head.record_count() as i32);
-                if (head.producer_id, head.epoch, head.partition) == (producer_id, epoch, partition)
-                    && (*head_frames, head.rewrite) == (frames, batch.rewrite)
-                    && (producer_id < 0 || next == base_sequence)
-                {
-                    head.records.push(records.clone());
-                }
+                batches.insert(records.start, merged);
+            } else if let Some(head) = batches.get_mut(&head_record)
+                && head.is_continued_by(&merged)
+            {
+                head.batch.records.push(records.clone());
             }
         }
-        let is_usable = |(batch, frames): &(Self, u32)| {
-            batch.outcome.is_some()
-                || batch.producer_id >= 0 && batch.records.len() == *frames as usize
-        };
-        batches.into_values().filter(is_usable).map(|(batch, _)| batch).collect()
+
+        batches.into_values().filter(LegacyBatch::is_usable).map(|it| it.batch).collect()
+    }
+
+    /// Returns the batch that consists of the whole frame with `records` and `send_state`.
+    fn from_send_state(records: &Range<u64>, send_state: &SendState) -> Self {
+        let SendState { producer_id, epoch, base_sequence, partition, part, .. } = *send_state;
+        let is_appended = part.rewrite & PASSED != 0;
+        Self {
+            records: vec![records.clone()],
+            partition,
+            producer_id,
+            epoch,
+            base_sequence,
+            cluster_topic: send_state.cluster_topic,
+            rewrite: part.rewrite & !PASSED,
+            time_ms: part.time_ms,
+            evidence: if is_appended { Evidence::Appended } else { Evidence::Inconclusive },
+            ..Self::default()
+        }
+    }
+}
+
+/// A Kafka batch that is being put together from the send states of its frames.
+struct LegacyBatch {
+    batch: SavedBatch,
+    /// The number of frames that the complete batch has.
+    frames: u32,
+}
+
+impl LegacyBatch {
+    /// Whether `follower` is this batch's next frame. It may instead be left over from an earlier
+    /// batch with the same head.
+    fn is_continued_by(&self, follower: &Self) -> bool {
+        let head = &self.batch;
+        let next = &follower.batch;
+        let has_same_sender = head.producer_id == next.producer_id
+            && head.epoch == next.epoch
+            && head.partition == next.partition;
+        let has_same_shape = self.frames == follower.frames && head.rewrite == next.rewrite;
+
+        let next_sequence = head.base_sequence.wrapping_add(head.record_count() as i32);
+        let is_in_sequence = next.producer_id < 0 || next.base_sequence == next_sequence;
+        has_same_sender && has_same_shape && is_in_sequence
+    }
+
+    /// Whether the batch has an outcome, or may have been sent with sequence numbers.
+    fn is_usable(&self) -> bool {
+        let is_complete = self.batch.records.len() == self.frames as usize;
+        self.batch.outcome.is_some() || (self.batch.producer_id >= 0 && is_complete)
     }
 }
 
@@ -305,10 +341,12 @@ impl SendLog {
     pub(crate) fn read(file: &dyn DiskFile) -> io::Result<(Self, Vec<(EntryId, SavedBatch)>)> {
         let mut bytes = vec![0; (file.bytes_len()? as usize).min(FILE_BYTES_MAX)];
         file.read_exact_at(&mut bytes, 0)?;
+
         let header =
             bytes.get(LEDGER_BYTES..FIRST_ENTRY).filter(|it| is_valid_block(it, HEADER_MAGIC));
         let created_ms = header.map(|header| u64_at(header, 16).cast_signed());
         let mut log = Self { created_ms, ..Self::default() };
+
         let mut batches = Vec::new();
         let mut offset = FIRST_ENTRY;
         while offset < bytes.len() {
@@ -322,6 +360,7 @@ impl SendLog {
             log.entries.insert(id, batch.encoded_bytes());
             batches.push((id, batch));
         }
+
         bytes.truncate(FIRST_ENTRY + log.used_bytes);
         bytes.shrink_to_fit();
         log.image = bytes;
@@ -342,6 +381,7 @@ impl SendLog {
             set_checksum(&mut header);
             file.write_all_at(&header, LEDGER_BYTES as u64)?;
         }
+
         for (id, bytes) in &self.entries {
             file.write_all_at(&self.image[id.0..id.0 + bytes], id.0 as u64)?;
         }
@@ -372,11 +412,13 @@ impl SendLog {
         let is_new = self.entries.insert(id, place.len()).is_none();
         let partition = partition_key(batch.cluster_topic.word(), batch.partition.cast_unsigned());
         let mut outcome = self.begin_change(file, partition, is_new);
+
         self.image.resize(self.image.len().max(place.end), 0);
         batch.encode(&mut self.image[place.clone()]);
         if place.end > FILE_BYTES_MAX {
             return Err(io::ErrorKind::FileTooLarge.into());
         }
+
         self.unwritten.push(place);
         if !is_new {
             outcome = outcome.and(self.write(file));
@@ -409,6 +451,7 @@ impl SendLog {
         self.unwritten.sort_unstable_by_key(|place| place.start);
         let mut places = self.unwritten.drain(..).peekable();
         let Some(file) = file else { return Ok(()) };
+
         let mut outcome = Ok(());
         while let Some(mut place) = places.next() {
             while let Some(next) = places.next_if(|next| next.start <= place.end + GAP_BYTES_MAX) {
@@ -433,9 +476,11 @@ impl SendLog {
     ) -> io::Result<()> {
         let Some(bytes) = self.entries.remove(&id) else { return Ok(()) };
         self.free.get_or_insert_default(bytes.next_power_of_two()).push(id);
+
         let entry = &self.image[id.0..];
         let partition = partition_key(u32_at(entry, CLUSTER_TOPIC), u32_at(entry, PARTITION));
         let mut outcome = self.begin_change(file, partition, is_delivered);
+
         let offset = if is_delivered { id.0 + STATE } else { id.0 };
         let word = if is_delivered { format::state_word(STATE_DELIVERED) } else { 0 };
         self.image[offset..offset + 8].copy_from_slice(&word.to_le_bytes());

@@ -89,6 +89,7 @@ impl Store {
             }),
             StoreKind::File => FileBytes::of(file).map(Store::File),
         };
+
         if store.is_err() {
             disk.remove(path)?;
         }
@@ -390,8 +391,10 @@ impl FileBytes {
     /// `target` holds what could be read.
     fn read_into(&self, offset: usize, target: &mut [u8]) -> io::Result<()> {
         let read = self.read_file(offset, target);
-        for (at, word) in self.unsaved.lock().range(offset..offset + target.len().saturating_sub(7))
-        {
+
+        // A word must lie wholly within `target`.
+        let word_offsets = offset..offset + target.len().saturating_sub(7);
+        for (at, word) in self.unsaved.lock().range(word_offsets) {
             target[at - offset..at - offset + 8].copy_from_slice(&word.to_le_bytes());
         }
         read
@@ -423,21 +426,24 @@ impl FileBytes {
 
     fn store_words(&self, offset: usize, words: &[u64]) -> io::Result<()> {
         let mut unsaved = self.unsaved.lock();
-        while let Some((at, word)) = unsaved.first_key_value().map(|(at, word)| (*at, *word)) {
+        // Words that could not be written earlier are retried first.
+        while let Some((&at, &word)) = unsaved.first_key_value() {
             if self.file.write_all_at(&word.to_le_bytes(), at as u64).is_err() {
                 break;
             }
             unsaved.remove(&at);
         }
+
         let bytes: Vec<u8> = words.iter().flat_map(|word| word.to_le_bytes()).collect();
         let stored = self.file.write_all_at(&bytes, offset as u64);
         for (index, word) in words.iter().enumerate() {
             let at = offset + 8 * index;
-            match stored {
+            if stored.is_ok() {
                 // An older unsaved value must not overwrite this one later.
-                Ok(()) => unsaved.remove(&at),
-                Err(_) => unsaved.insert(at, *word),
-            };
+                unsaved.remove(&at);
+            } else {
+                unsaved.insert(at, *word);
+            }
         }
         stored
     }

@@ -33,6 +33,7 @@ impl ResolvedWatermark {
         let clamp = |record: u64| record.clamp(records.start, records.end);
         let before = clamp(self.before);
         let doubtful = clamp(self.doubtful.start).min(before)..clamp(self.doubtful.end).min(before);
+
         let lost = [doubtful, before..records.end].into_iter();
         let lost: Vec<_> = lost.filter(|range| !range.is_empty()).collect();
         let count: u64 = lost.iter().map(|range| range.end - range.start).sum();
@@ -65,6 +66,7 @@ impl UnreadableRanges {
     /// another reason.
     pub(crate) fn take(&mut self, records: &Range<u64>) -> bool {
         let Some(segment) = self.failed_segment.take() else { return false };
+
         let known = std::mem::replace(&mut self.envelope, records.clone());
         if !known.is_empty() {
             self.envelope = known.start.min(records.start)..known.end.max(records.end);

@@ -179,7 +179,8 @@ impl<'a> Contents<'a> {
             let slot = &frame[start..start + SEND_STATE_BYTES];
             std::array::from_fn(|index| format::u64_at(slot, 8 * index))
         });
-        let send_state = scan::newest_send_state(&self.address, offset, &words).map(|it| it.2);
+        let send_state =
+            scan::newest_send_state(&self.address, offset, &words).map(|it| it.send_state);
         let records = header.first_record..header.first_record + u64::from(header.record_count);
         let outcomes = match header.table_bytes() {
             0 => Outcomes::from_part(records, send_state.unwrap_or_default().part),

@@ -52,14 +52,17 @@
 //! A group repeats the positions of earlier unpublished groups, so recovery needs only the newest.
 //! Each source has its own kind of position:
 //!
-//! * 0: Ring position.
-//! * 1, 2: File offset shifted left by 16, each with half the checksum of the preceding 1,024 bytes
-//!   (64 with `LDFILES1`).
-//! * 3: Count of messages from sidecar listeners.
-//! * 4: Journal cursor from index 1: a 40-bit generation above three cursor bytes. 4eb6ba4 wrote
-//!   the entry number at index 0.
-//! * 5, flight recorder: Position in the buffer that is the part.
-//! * 6, crash record: Always 1.
+//! | Source | Position |
+//! |---|---|
+//! | 0, rings | The ring position |
+//! | 1 and 2, files | The file offset shifted left by 16, each with half of a checksum |
+//! | 3, sidecar listeners | The count of messages |
+//! | 4, journal | From index 1, the cursor: a 40-bit generation above three cursor bytes |
+//! | 5, flight recorder | The position in the buffer that is the part |
+//! | 6, crash record | Always 1 |
+//!
+//! A file's checksum covers the 1,024 bytes before the offset (64 with `LDFILES1`). For the
+//! journal, 4eb6ba4 wrote the entry number at index 0.
 //!
 //! # Frame
 //!
@@ -294,6 +297,7 @@ impl SegmentHeader {
         bytes[16..32].copy_from_slice(&self.address.instance.0);
         bytes[32..40].copy_from_slice(&self.address.segment.to_le_bytes());
         bytes[40..48].copy_from_slice(&self.segment_bytes.to_le_bytes());
+
         let crc = checksum::crc32c(&bytes[12..]);
         bytes[8..12].copy_from_slice(&crc.to_le_bytes());
         bytes
@@ -303,6 +307,7 @@ impl SegmentHeader {
         if bytes[0..8] != SEGMENT_MAGIC || u32_at(bytes, 8) != checksum::crc32c(&bytes[12..]) {
             return Err(SegmentHeaderFault::Damaged);
         }
+
         let last_segment = u64_at(bytes, 48);
         let summary_offset = u64_at(bytes, 56);
         let compacted = match u32_at(bytes, 12) {
@@ -312,6 +317,7 @@ impl SegmentHeader {
             }
             version => return Err(SegmentHeaderFault::Version(version)),
         };
+
         let instance = InstanceId(array_at(bytes, 16));
         let address = Address { instance, segment: u64_at(bytes, 32) };
         Ok(Self { address, segment_bytes: u64_at(bytes, 40), compacted })
@@ -361,12 +367,14 @@ impl GroupHeader {
         bytes[32..40].copy_from_slice(&self.first_record.to_le_bytes());
         bytes[40..48].copy_from_slice(&self.record_count.to_le_bytes());
         bytes[48..56].copy_from_slice(&self.batches_before.to_le_bytes());
+
         let slots = bytes[GROUP_HEADER_BYTES..].chunks_exact_mut(RING_POSITION_BYTES);
         for (slot, position) in slots.zip(positions) {
             slot[0..4].copy_from_slice(&position.part.index.to_le_bytes());
             slot[4..8].copy_from_slice(&position.part.source.0.to_le_bytes());
             slot[8..16].copy_from_slice(&position.place.to_le_bytes());
         }
+
         let crc = checksum::extend(address.crc(offset), &bytes[8..]);
         bytes[4..8].copy_from_slice(&crc.to_le_bytes());
         bytes
@@ -387,15 +395,18 @@ impl GroupHeader {
             record_count: u64_at(bytes, 40),
             batches_before: u64_at(bytes, 48),
         };
+
         let group_bytes = header.group_bytes as usize;
-        let fits = bytes[0..4] == GROUP_MAGIC
-            && group_bytes.is_multiple_of(ALIGNMENT)
-            && header.ring_count as usize <= room / RING_POSITION_BYTES
-            && header.header_bytes() <= room.min(group_bytes)
-            && header.number < COUNT_MAX
+        if bytes[0..4] != GROUP_MAGIC || !group_bytes.is_multiple_of(ALIGNMENT) {
+            return None;
+        }
+
+        let fits = header.ring_count as usize <= room / RING_POSITION_BYTES
+            && header.header_bytes() <= room.min(group_bytes);
+        let has_valid_numbers = header.number < COUNT_MAX
             && is_countable(header.first_record, header.record_count)
             && is_countable(header.batches_before, u64::from(header.batch_count));
-        fits.then_some(header)
+        (fits && has_valid_numbers).then_some(header)
     }
 
     /// Whether the checksum of the encoded group header `bytes` is valid for a header at `offset`
@@ -457,6 +468,10 @@ pub struct FrameHeader {
 impl FrameHeader {
     /// Returns the header for a batch, or `None` if a length exceeds its field.
     pub fn of(batch: &Batch<'_>) -> Option<Self> {
+        if batch.record_count > FRAME_RECORDS_MAX {
+            return None;
+        }
+
         Some(Self {
             frame_bytes: u32::try_from(frame_bytes(batch)).ok()?,
             body_bytes: u32::try_from(batch.body.len()).ok()?,
@@ -465,7 +480,7 @@ impl FrameHeader {
             severity_max: batch.severity_max,
             batch_number: batch.batch_number,
             first_record: batch.first_record,
-            record_count: Some(batch.record_count).filter(|it| *it <= FRAME_RECORDS_MAX)?,
+            record_count: batch.record_count,
             partition: batch.partition,
             max_timestamp: batch.max_timestamp,
             has_table: needs_table(batch),
@@ -503,6 +518,7 @@ impl FrameHeader {
         bytes[24..32].copy_from_slice(&self.batch_number.to_le_bytes());
         bytes[32..40].copy_from_slice(&self.first_record.to_le_bytes());
         bytes[40..44].copy_from_slice(&self.record_count.to_le_bytes());
+
         if self.has_table && self.partition != MIXED_KEYS {
             bytes[23] = HAS_OTHER_PARTITION;
             bytes[44..48].copy_from_slice(&MIXED_KEYS.to_le_bytes());
@@ -511,6 +527,7 @@ impl FrameHeader {
             bytes[44..48].copy_from_slice(&self.partition.to_le_bytes());
         }
         bytes[48..56].copy_from_slice(&self.max_timestamp.to_le_bytes());
+
         let crc = checksum::extend(address.crc(offset), &bytes[8..]);
         let crc = checksum::extend(crc, batch.topic.as_bytes());
         let crc = checksum::extend(crc, batch.header);
@@ -538,13 +555,12 @@ impl FrameHeader {
             max_timestamp: i64::from_le_bytes(array_at(bytes, 48)),
             has_table: i32::from_le_bytes(array_at(bytes, 44)) == MIXED_KEYS,
         };
+
         let bytes_expected = header.body_end().next_multiple_of(ALIGNMENT) + header.table_bytes();
-        let fits = bytes[0..4] == FRAME_MAGIC
-            && header.frame_bytes as usize == bytes_expected
-            && bytes_expected <= room
-            && (1..=FRAME_RECORDS_MAX).contains(&header.record_count)
+        let fits = header.frame_bytes as usize == bytes_expected && bytes_expected <= room;
+        let has_valid_numbers = (1..=FRAME_RECORDS_MAX).contains(&header.record_count)
             && is_countable(header.first_record, u64::from(header.record_count));
-        fits.then_some(header)
+        (bytes[0..4] == FRAME_MAGIC && fits && has_valid_numbers).then_some(header)
     }
 
     /// Whether the checksum in `header` is valid for a batch at `offset` of the segment `address`.
@@ -616,10 +632,12 @@ pub(crate) fn outcome_states(first_record: u64, word: u64) -> [u8; OUTCOMES_PER_
         // Most tables are never written, and need no checksum.
         return [STATE_STORED; OUTCOMES_PER_WORD];
     }
+
     let states = std::array::from_fn(|index| match (word >> (4 * index) & 0xf) as u8 {
         code @ ..3 => code,
         code => STATE_DROPPED + code - 3,
     });
+
     // One random word in 65,536 has a valid checksum, but hardly any of those has only known codes.
     let is_valid = word >> 48 == outcome_checksum(first_record, word << 16 >> 16)
         && states.iter().all(|it| *it < STATE_DROPPED + DropReason::ALL.len() as u8);
@@ -697,6 +715,7 @@ pub(crate) fn encode_send_state(
         u64::from(send_state.cluster_topic.word()) | u64::from(part.rejected) << 32,
         part.time_ms.cast_unsigned(),
     ];
+
     let crc = send_state_crc(address, offset, generation, &words);
     words[0] = u64::from(generation) | u64::from(crc) << 32;
     words
@@ -715,6 +734,7 @@ pub(crate) fn decode_send_state(
     if (words[0] >> 32) as u32 != send_state_crc(address, offset, generation, words) {
         return None;
     }
+
     let send_state = SendState {
         producer_id: words[1].cast_signed(),
         epoch: (words[2] as u16).cast_signed(),

@@ -18,8 +18,8 @@ const BACKLOG_DIVISOR: u64 = 4;
 #[derive(Debug, Default)]
 pub(super) struct Demand {
     current_bytes: u64,
-    /// The bytes that were committed in the previous counting interval of about 5 seconds, or
-    /// `None` until the first interval has ended.
+    /// The bytes that were committed in the previous [`INTERVAL`], or `None` until the first one
+    /// has ended.
     previous_bytes: Option<u64>,
     started_at: Option<Moment>,
 }
@@ -30,14 +30,14 @@ impl Demand {
     }
 
     pub(super) fn advance(&mut self, now: Moment) {
-        if now.since(*self.started_at.get_or_insert(now)) >= INTERVAL {
+        let started_at = *self.started_at.get_or_insert(now);
+        if now.since(started_at) >= INTERVAL {
             self.previous_bytes = Some(std::mem::take(&mut self.current_bytes));
             self.started_at = Some(now);
         }
     }
 
-    /// Whether nothing was committed in the current or the previous counting interval, which means
-    /// for at least 5 seconds.
+    /// Whether nothing was committed in the current or the previous [`INTERVAL`].
     pub(super) fn is_idle(&self) -> bool {
         self.previous_bytes == Some(0) && self.current_bytes == 0
     }

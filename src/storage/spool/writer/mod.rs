@@ -163,12 +163,15 @@ impl Writer {
     /// Whether the spool's ledger or active segment was removed or moved, so that recovery would
     /// not find it.
     pub fn has_removed_files(&self) -> bool {
+        if self.shared.disk_status().is_memory_mode() {
+            return false;
+        }
+
         let is_missing =
             |name: &str| self.directory.disk.is_missing(&self.directory.path.join(name));
-        let active = self.active.as_ref().filter(|it| !it.is_memory && !it.has_failed());
-        !self.shared.disk_status().is_memory_mode()
-            && (is_missing(LEDGER_FILE)
-                || active.is_some_and(|it| is_missing(&segment_name(it.number))))
+        let active_file = self.active.as_ref().filter(|it| !it.is_memory && !it.has_failed());
+        is_missing(LEDGER_FILE)
+            || active_file.is_some_and(|it| is_missing(&segment_name(it.number)))
     }
 
     pub(super) fn directory(&self) -> &Directory {
@@ -192,6 +195,7 @@ impl Writer {
         let prepared = PreparedGroup::new(group, &self.next, &self.unpublished, segment_bytes)?;
         let group_bytes = prepared.header.group_bytes as usize;
         let durable = self.options.sync == Sync::Batch;
+
         // The loop repeats at most once, because a disk error switches to memory mode.
         let committed = loop {
             if self.active.as_ref().is_none_or(|active| active.room() < group_bytes) {
@@ -211,6 +215,7 @@ impl Writer {
                 Err(error) => self.enter_memory_mode(&error),
             }
         };
+
         self.demand.add(group_bytes as u64);
         self.next.group += 1;
         self.next.record += prepared.header.record_count;
@@ -251,12 +256,14 @@ impl Writer {
             self.try_disk(now);
             return;
         }
+
         let bytes = self.next_segment_bytes();
         let is_oversized = self.unused_bytes() > bytes && bytes < self.options.segment_bytes;
         if self.demand.is_idle() || is_oversized {
             // A file that cannot be removed stays counted, and recovery removes it.
             let _kept = self.discard_free();
         }
+
         if self.wants_spare() {
             self.spare = self.free_segment(self.within_quota(bytes, 0)).ok();
         }
@@ -275,9 +282,11 @@ impl Writer {
         if self.last_sync.is_some_and(|last| now.since(last) < interval) {
             return Ok(());
         }
+
         self.last_sync = Some(now);
         let Some(active) = &mut self.active else { return Ok(()) };
         let Err(source) = active.sync_rest() else { return Ok(()) };
+
         self.enter_memory_mode(&source);
         // Sealing the segment lets the reader copy it. The next commit reports any error.
         let _ = self.roll(0);
@@ -309,6 +318,7 @@ impl Writer {
         {
             self.enter_memory_mode(&error);
         }
+
         // The loop repeats at most once, because a disk error switches to memory mode.
         loop {
             let free = self.next_segment(group_bytes)?;
@@ -325,6 +335,7 @@ impl Writer {
         let start = self.active.as_ref().map_or(0, ActiveSegment::position);
         let address = Address { instance: self.instance, segment: number };
         let is_memory = free.is_memory();
+
         let Activated { writer: store, segment, has_failed } =
             match free.activate(&self.directory, address, start) {
                 Ok(activated) => activated,
@@ -334,19 +345,29 @@ impl Writer {
                     return Err(CommitError::Io { action: "begin the next segment", source });
                 }
             };
+
         self.next.segment += 1;
-        let synced = DATA_START;
-        let active =
-            ActiveSegment { store, number, start, end: synced, synced, is_memory, has_failed };
+        let active = ActiveSegment {
+            store,
+            number,
+            start,
+            end: DATA_START,
+            synced: DATA_START,
+            is_memory,
+            has_failed,
+        };
+
         if let Some(full) = &self.active
             && self.shared.used_bytes() > BACKLOG_SEGMENTS * self.options.segment_bytes
         {
             full.store.forget_pages();
         }
+
         // The old segment's writer is dropped before the reader learns of the new one, so that the
         // reader can release the old one.
         self.active = Some(active);
         self.shared.push_new_segment(Arc::new(segment));
+
         if self.options.sync != Sync::None && !is_memory {
             self.sync_names().map_err(|source| CommitError::Io {
                 action: "make the new segment's name durable",
@@ -361,12 +382,14 @@ impl Writer {
         if is_broken(Canary::DirectorySync) {
             return Ok(());
         }
+
         let Directory { disk, path, .. } = &self.directory;
         let mut synced = disk.sync_directory(path);
         if synced.is_ok() && !self.are_parents_synced {
             synced = disk.sync_parents(path);
             self.are_parents_synced = synced.is_ok();
         }
+
         match (&synced, &self.active) {
             (Err(_), Some(active)) => active.mark_failed(),
             (Ok(()), _) | (Err(_), None) => crash_point(Point::DirectorySynced),
@@ -407,6 +430,7 @@ impl Writer {
         if let Some(spare) = self.spare.take_if(|spare| spare.segment_bytes() >= needed) {
             return Ok(spare);
         }
+
         // Segments that are too small still count towards the quota. A file that cannot be removed
         // stays counted, and recovery removes it.
         if needed > self.options.segment_bytes {
@@ -414,9 +438,11 @@ impl Writer {
         } else if let Some(spare) = self.spare.take() {
             let _kept = self.discard(spare);
         }
+
         let usual = self.next_segment_bytes().max(needed.next_power_of_two());
         let usual = if self.options.is_trimmed { 0 } else { usual.min(self.options.segment_bytes) };
-        self.free_segment(self.within_quota(usual.max(needed), needed))
+        let bytes = self.within_quota(usual.max(needed), needed);
+        self.free_segment(bytes)
     }
 
     /// Returns the size for a new segment: the preferred size `bytes`, reduced to fit in the
@@ -481,6 +507,7 @@ impl Writer {
                 free_or_full => return free_or_full,
             }
         }
+
         let is_larger = bytes > self.options.segment_bytes;
         // Memory takes no pages until it is written to, so it need not start small.
         let full_bytes = self.within_quota(bytes.max(self.options.segment_bytes), bytes);
@@ -496,11 +523,13 @@ impl Writer {
 
     fn free_memory(&mut self, bytes: u64) -> Result<FreeSegment, CommitError> {
         self.check_quota(bytes)?;
+
         let bytes_max = self.options.memory_bytes_max.max(self.guaranteed_bytes(bytes));
         let used_bytes = self.shared.disk_status().memory_bytes();
         if used_bytes + bytes > bytes_max {
             return Err(CommitError::Full { used_bytes, bytes_max });
         }
+
         let free = FreeSegment::in_memory(bytes)
             .map_err(|source| CommitError::Io { action: "allocate memory", source })?;
         self.shared.count_created(bytes);
@@ -517,8 +546,10 @@ impl Writer {
             }
             let _gone = self.discard(free);
         }
+
         self.check_quota(bytes)?;
         self.check_headroom(bytes)?;
+
         let free = FreeSegment::create(&self.directory, bytes)
             .map_err(|source| CommitError::Io { action: "allocate a segment", source })?;
         self.shared.count_created(bytes);
@@ -545,9 +576,11 @@ impl Writer {
         let used_bytes = self.shared.used_bytes();
         let in_files = used_bytes.saturating_sub(self.shared.disk_status().memory_bytes());
         let is_needed = in_files + bytes <= self.guaranteed_bytes(bytes);
-        if free_bytes_min == 0 || is_needed && !is_strict {
+        let is_exempt = is_needed && !is_strict;
+        if free_bytes_min == 0 || is_exempt {
             return Ok(());
         }
+
         // If the free space is unknown, let the allocation decide.
         let Directory { disk, path, .. } = &self.directory;
         let free_bytes = disk.free_bytes(path).unwrap_or(u64::MAX);
