@@ -49,13 +49,19 @@ impl Stores {
     ///
     /// The spool is created last, because the cleanup after a failure (`Slot::discard`) does not
     /// delete spool files.
+    ///
+    /// It is not inlined, so that its large temporary values do not add to the caller's frame on
+    /// the application's stack.
     #[inline(never)]
     pub(crate) fn make<T>(
         slot_dirs: &SlotDirs,
         settings: &Settings,
         add: impl FnOnce(&Slot, Option<TmpfsBudget>) -> Result<T, StartError>,
     ) -> Result<(Self, T), StartError> {
-        settings.spool.sigbus_guard.then(signal_handlers::install_guard);
+        if settings.spool.sigbus_guard {
+            signal_handlers::install_guard();
+        }
+
         let slot = slot_dirs.create()?;
         let fill = || {
             let poller = Poller::new().map_err(StartError::io("watch sockets"))?;
@@ -66,6 +72,7 @@ impl Stores {
             let spool = spool::create(slot.spool_dir(), slot.instance(), &options)?;
             Ok((poller, credentials, options, spool, added))
         };
+
         match fill() {
             Ok((poller, credentials, options, (writer, reader), added)) => {
                 Ok((Self { slot, writer, reader, options, poller, credentials }, added))
@@ -102,6 +109,7 @@ impl Stores {
         } else {
             SenderWaker::Batcher(mailbox.clone())
         };
+
         DestinationContext {
             instance: self.slot.instance(),
             destination: settings.role.as_ref().map_or(0, |role| role.index),
@@ -152,6 +160,7 @@ impl Stores {
         let seed =
             self.slot.instance().0.first_chunk().map_or(0, |bytes| u64::from_le_bytes(*bytes));
         let in_flight_bytes_total = self.in_flight_bytes_total(&shared.settings);
+
         let sender = Sender::new(sender::Parts {
             in_flight_bytes_total,
             rejection_mode,

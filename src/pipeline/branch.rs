@@ -75,10 +75,12 @@ impl Prepared {
         if !was_vacant {
             reclaim::run(&slot_dirs, scan, &settings, &clock, &counters.batch);
         }
+
         let topic_metadata = prepare::topic_metadata(&settings);
         let encoder = Box::new(Encoder::new(settings.clone(), topic_metadata.clone(), pid)?);
         let (stores, ()) = Stores::make(&slot_dirs, &settings, add)?;
         let has_orphans = !was_vacant && slot_dirs.inventory(scan).has_orphans();
+
         let tracker = FlushTracker::default();
         let shared = stores.share(settings, clock, topic_metadata, tracker, counters, local_output);
         let new_encoder = workers::further_encoders(&shared, pid);
@@ -110,6 +112,7 @@ impl Prepared {
         );
         let durability =
             DurabilityWarnings::new(&shared, &stores.writer.disk_status(), &stores.slot);
+
         let starts_now = has_orphans || !others.is_empty();
         if !others.is_empty() {
             orphan::keep_positions(&slot_dirs, &stores.adopt_options(&shared.settings));
@@ -122,12 +125,14 @@ impl Prepared {
                 source.begin(&stores.slot, shared.clock);
             }
         }
+
         let (writer, sender, mut adoption) =
             stores.assemble(&shared, slot_dirs.clone(), Some(arena.clone()), RejectionMode::Split);
         adoption.warn_through(warnings);
         if was_vacant {
             adoption.count_as_scanned();
         }
+
         let backpressure = Backpressure::new(shared.instance, slot_dirs, shared.notifier.clone());
         let mut batcher = Batcher::new(
             shared.clone(),
@@ -142,6 +147,7 @@ impl Prepared {
             // A process of a crash loop may log all its records before its batcher runs.
             batcher.admit();
         }
+
         let batcher = Some(Box::new((batcher, publisher)));
         let resumption = direct.resumption(shared.destination);
         let threads = Arc::new(Threads::new(&shared, batcher, adoption, sender, resumption));

@@ -116,9 +116,15 @@ pub(super) struct ControlPoller {
     /// A request for the flight recorder's records is ignored unless it was made after this time,
     /// given as system uptime. Earlier requests predate this client or were already served.
     dumped_until: Duration,
-    /// The ID of the last served request for the flight recorder's records, and whether the client
-    /// had a recorder to serve it from. Both are published for the command that made the request.
-    dump: Option<(String, bool)>,
+    /// The last served request for the flight recorder's records. It is published for the command
+    /// that made it.
+    dump: Option<ServedDump>,
+}
+
+struct ServedDump {
+    id: String,
+    /// Whether the client had a recorder to serve it from.
+    has_recorder: bool,
 }
 
 impl Overrides {
@@ -178,24 +184,48 @@ impl ControlPoller {
     /// Reads the control file and applies any changed settings to `client`. If the file cannot be
     /// read or applied, returns the text of a warning, but only once for the same error.
     pub(super) fn poll(&mut self, client: &dyn Controlled, sites: &SiteCounts) -> Option<String> {
-        let read = read(&self.path).map(|requests| self.requests = requests);
+        let read = self.read_requests();
         let error = self.apply(client).and(read).err();
         self.effect = client.follow_up(sites);
-        let is_due = |it: &&Request| it.key == DUMP && it.from > self.dumped_until;
-        if let Some(dump) =
-            self.requests.iter().find(is_due).filter(|it| it.is_active(uptime::now()))
-        {
-            self.dumped_until = dump.from;
-            self.dump = Some((dump.id(), client.dump()));
-        }
-        self.unlogged.drain(..self.unlogged.len().saturating_sub(UNLOGGED_MAX));
-        let logged = self.unlogged.iter().take_while(|text| client.log_change(text)).count();
-        self.unlogged.drain(..logged);
+
+        self.serve_dump(client);
+        self.log_changes(client);
+
         let is_new = error != self.error;
         self.error = error;
         let error = self.error.as_ref().filter(|_| is_new)?;
         let path = self.path.display();
         Some(format!("ignoring {path}: {error}; run `logdrive level` to replace it"))
+    }
+
+    /// Replaces the requests with those in the file. After an error, the earlier ones stay.
+    fn read_requests(&mut self) -> Result<(), String> {
+        self.requests = read(&self.path)?;
+        Ok(())
+    }
+
+    /// Has the client deliver its flight recorder, if a new request asks for that.
+    fn serve_dump(&mut self, client: &dyn Controlled) {
+        let is_new_dump = |it: &&Request| it.key == DUMP && it.from > self.dumped_until;
+        let Some(request) = self.requests.iter().find(is_new_dump) else { return };
+        if !request.is_active(uptime::now()) {
+            return;
+        }
+
+        self.dumped_until = request.from;
+        self.dump = Some(ServedDump { id: request.id(), has_recorder: client.dump() });
+    }
+
+    /// Logs the waiting messages in order, as far as the rings have room.
+    fn log_changes(&mut self, client: &dyn Controlled) {
+        let excess = self.unlogged.len().saturating_sub(UNLOGGED_MAX);
+        self.unlogged.drain(..excess);
+
+        while let Some(text) = self.unlogged.first()
+            && client.log_change(text)
+        {
+            self.unlogged.remove(0);
+        }
     }
 
     /// Returns the lasting obstacles to the flight recorder. At first the application may still be
@@ -205,6 +235,7 @@ impl ControlPoller {
             self.recorder_hidden_since = None;
             return &[];
         }
+
         let now = uptime::now();
         let since = *self.recorder_hidden_since.get_or_insert(now);
         if now < since + SETTLING_TIME { &[] } else { &self.effect.hidden_by }
@@ -224,10 +255,12 @@ impl ControlPoller {
             client.apply(&Overrides::default());
             outcome = Err("this process has used too many different rules".to_owned());
         }
+
         let before = self.applied.take().unwrap_or_default();
         if before != wanted {
             self.changed_at = Some(uptime::now());
         }
+
         let [level, rate_max] = client.effective();
         let mut log = |change: String| {
             let text = format!("logdrive: {change}; now {LEVEL}={level} {RATE_MAX}={rate_max}");
@@ -239,6 +272,7 @@ impl ControlPoller {
         for Request { key, value, from, until } in wanted.iter().filter(|it| !before.contains(it)) {
             log(format!("set {key}={value} for {} s", (*until - *from).as_secs()));
         }
+
         self.applied = Some(wanted);
         outcome
     }
@@ -248,21 +282,25 @@ impl ControlPoller {
     /// it from the statistics file to confirm its change.
     pub(super) fn status(&self, client: &dyn Controlled) -> String {
         let mut out = String::from("{\"applied\":[");
-        let dump = self.dump.iter().map(|(id, _)| id.clone());
+        let dump = self.dump.iter().map(|dump| dump.id.clone());
         for (at, id) in self.applied.iter().flatten().map(Request::id).chain(dump).enumerate() {
             let _infallible = write!(out, "{}\"{}\"", if at == 0 { "" } else { "," }, id);
         }
-        let has_dumped = self.dump.as_ref().is_some_and(|(_, has_recorder)| *has_recorder);
+
+        let has_dumped = self.dump.as_ref().is_some_and(|dump| dump.has_recorder);
         let Effect { is_pending, hidden_by, unmatched } = &self.effect;
         let mut out =
             format!("{out}],\"dumped\":{has_dumped},\"pending\":{is_pending}").into_bytes();
+
         let temporary = self.applied.iter().flatten().map(|it| format!("{}={}", it.key, it.value));
         write_strings(&mut out, "temporary", &Vec::from_iter(temporary));
+
         let name = if self.has_level() { "hidden_by" } else { "recorder_hidden_by" };
         let mut hidden_by = hidden_by.clone();
         hidden_by.retain(|reason| !reason.starts_with(SIDE_EFFECT));
         write_strings(&mut out, name, &hidden_by);
         write_strings(&mut out, "unmatched", unmatched);
+
         let [level, rate_max] = client.effective().map(Some);
         for (name, value) in [(LEVEL, &level), (RATE_MAX, &rate_max), ("error", &self.error)] {
             if let Some(value) = value {
@@ -270,6 +308,7 @@ impl ControlPoller {
                 json::write_string(&mut out, value.as_bytes());
             }
         }
+
         String::from_utf8_lossy(&out).into_owned() + "}"
     }
 }

@@ -196,25 +196,28 @@ impl Relay {
             return Err(refuse(std::io::ErrorKind::Unsupported.into()));
         }
         pipeline::check_dirs(&settings)?;
+
         let spool_dir = settings.spool.dir.as_deref();
         let ring_dir = settings.ring.dir.as_deref().or(spool_dir);
         let slot_dirs = SlotDirs::new(ring_dir, spool_dir, &settings.client.name);
         let slot_dirs = slot_dirs.of_destination(&settings);
         let (stores, ()) = Stores::make(&slot_dirs, &settings, |_slot, _share| Ok(()))?;
+
         let flush_tracker = FlushTracker::watched_by(Box::new(on_progress));
         let topic_metadata = prepare::topic_metadata(&settings);
         let output = LocalOutput::new(&settings);
         let shared =
             stores.share(settings, clock, topic_metadata, flush_tracker, Arc::default(), output);
+
         let (writer, sender, adoption) =
             stores.assemble(&shared, slot_dirs.clone(), None, rejection_mode);
         let threads = Arc::new(Threads::new(&shared, None, adoption, sender, None));
         let relay = Self { shared, slot_dirs, writer, last_stored: None, threads };
-        relay.threads.start().map_err(|error| {
+        if let Err(error) = relay.threads.start() {
             // One of the threads may have started.
             relay.end_threads();
-            StartError::io("start the relay's threads")(error)
-        })?;
+            return Err(StartError::io("start the relay's threads")(error));
+        }
         Ok(relay)
     }
 
@@ -247,12 +250,14 @@ impl Relay {
             body_crc: checksum::crc32c(batch.body),
         };
         let group = spool::Group { first_record: number, positions: &[], batches: &[frame] };
+
         match self.writer.commit(&group) {
             Ok(_committed) => {
                 let mut counts = self.shared.counters.records();
                 counts.on_drained(frame.record_count.into(), true);
                 counts.on_committed(frame.record_count.into());
                 drop(counts);
+
                 self.writer.publish();
                 self.last_stored = Some(number);
                 self.shared.sender.wake();
@@ -336,10 +341,12 @@ impl Relay {
             .last_stored
             .is_none_or(|last| self.shared.flush_tracker.wait_through(last, deadline));
         ends::await_told(&self.shared, until.since(self.shared.clock.moment()));
+
         let Some(mut own) = self.join().and_then(Sender::into_own) else { return false };
         if ends::note_untold(&self.shared, None, &mut own.slot) && own.reader.is_drained() {
             return is_answered;
         }
+
         own.writer = Some(self.writer);
         match own.remove_drained() {
             Ok(is_gone) => is_gone && is_answered,
@@ -354,12 +361,14 @@ impl Relay {
         let mut own = self.join().and_then(Sender::into_own);
         let resolved_in_part =
             own.iter_mut().flat_map(|own| own.reader.resolved_in_part()).collect();
+
         if let Some(SpoolHandle { reader, slot, .. }) = own {
             drop((reader, self.writer));
             // A spool that stays is delivered by the next relay, which only causes duplicates.
             let _ = std::fs::remove_dir_all(slot.spool_dir());
             slot.discard();
         }
+
         Discarded { flush_tracker: self.shared.flush_tracker, resolved_in_part }
     }
 

@@ -128,8 +128,9 @@ impl Backpressure {
     ) -> Admission {
         let is_limited =
             |admission: Admission| usage.policy == Policy::Refuse && !admission.is_open();
+
         // A stalled commit may need a new segment even if the active one has room.
-        let allocates = usage.is_stalled || writer.will_allocate() && !is_limited(self.admission);
+        let allocates = usage.is_stalled || (writer.will_allocate() && !is_limited(self.admission));
         if allocates {
             self.measure(now, writer, usage.policy);
         }
@@ -137,6 +138,7 @@ impl Backpressure {
         if allocates {
             mailbox.on_measured();
         }
+
         // While calls are refused there may be no allocation at all, so a timer detects the space
         // that others have freed.
         let is_outdated = self.measured_at.is_none_or(|at| now.since(at) >= OTHERS_INTERVAL);
@@ -144,11 +146,13 @@ impl Backpressure {
             self.measure(now, writer, usage.policy);
             self.decide(writer, usage, mailbox);
         }
+
         if self.is_closed() {
             self.on_full(now);
         } else if !usage.is_stalled {
             self.on_room(now);
         }
+
         let is_full = usage.is_stalled || !self.admission.is_open();
         mailbox.set_spool_blocking(is_full && usage.policy == Policy::Refuse);
         self.admission
@@ -159,6 +163,7 @@ impl Backpressure {
         let others = self.slot_dirs.scan_quota().without(self.own);
         self.other_bytes = others.segment_bytes();
         writer.set_other_bytes(self.other_bytes + others.orphan_overhead_bytes());
+
         // Only this policy needs to tell the orphans from the running processes.
         let is_needed = policy == Policy::Refuse && self.other_bytes > 0;
         self.orphan_bytes = if is_needed { others.orphan_bytes() } else { 0 };

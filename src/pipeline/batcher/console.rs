@@ -82,6 +82,7 @@ impl Console {
                 state.skipped += 1;
                 continue;
             }
+
             let millis = mapping::wall_nanos(record.time(), calibration) / NANOS_PER_MILLI;
             let severity = Some(record.severity.name().as_bytes());
             let attributes = record
@@ -127,10 +128,12 @@ impl ConsoleBuffer {
                 state.has_ended = true;
                 return self.changed.notify_all();
             }
+
             lines.clear();
             std::mem::swap(&mut lines, &mut state.lines);
             let skipped = std::mem::take(&mut state.skipped);
             drop(state);
+
             if skipped > 0 {
                 // Writing into a string does not fail.
                 let _infallible = writeln!(
@@ -139,6 +142,7 @@ impl ConsoleBuffer {
                      slow"
                 );
             }
+
             // A failed write loses only console output.
             let _unread = write(lines.as_bytes());
         }

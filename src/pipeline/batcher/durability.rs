@@ -37,6 +37,7 @@ impl DurabilityWarnings {
         let spool_root = root_of(slot.spool_dir());
         let notifier = shared.notifier.clone();
         let durability = Self { notifier, spool, spool_root, fallbacks_reported: 0 };
+
         if is_ephemeral(&shared.settings, file::effective_user()) {
             durability.warn_ephemeral_dir();
         } else if shared.destination == 0
@@ -49,6 +50,7 @@ impl DurabilityWarnings {
                     .to_owned(),
             );
         }
+
         durability
     }
 
@@ -64,6 +66,7 @@ impl DurabilityWarnings {
             return;
         }
         self.fallbacks_reported = fallbacks;
+
         let why = self.spool.why_memory_mode();
         let root = self.spool_root.display();
         self.warn(format!(

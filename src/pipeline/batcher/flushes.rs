@@ -78,6 +78,7 @@ impl Flushes {
         if is_stored {
             shared.flush_tracker.on_stored(flush.request);
         }
+
         if flush.awaits_reports {
             // Until the records are resolved, one of them may still show that a topic works.
             let is_resolved = is_stored && progress.last_batch <= shared.flush_tracker.resolved();
@@ -85,12 +86,14 @@ impl Flushes {
             let is_futile = is_resolved && losses.has_no_taker();
             flush.awaits_reports = losses.journal.has_unreported() && !is_futile;
         }
+
         if flush.ticket.is_none() && flush.drained_ticket.is_some() && !flush.awaits_reports {
             flush.ticket = Some(progress.next_ticket);
         }
         if flush.ticket? > progress.committed_tickets {
             return None;
         }
+
         self.served = flush.request;
         self.current = None;
         Some(self.served)

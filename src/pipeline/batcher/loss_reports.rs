@@ -47,11 +47,13 @@ impl LossReports {
         if !losses.can_report() {
             return false;
         }
+
         // Other outputs would show a key as an attribute.
         let has_keys = shared.topic_metadata.partitions_by_key();
         let Written { losses: count, refusals, topics } =
             losses.write_reports(slice, progress.next_record, shared.clock.ticks(), has_keys);
         drop(losses);
+
         shared.counters.records().on_loss_reports(count.into());
         self.uncommitted = Some(ReportSlice { ticket: progress.next_ticket, refusals, topics });
         self.written_at = Some(now);

@@ -89,6 +89,7 @@ impl Refusals {
         if self.has_unmarked && self.shared.mailbox.losses().is_safe() {
             self.mark_safe();
         }
+
         let is_due = self.checked_at.is_none_or(|at| now.since(at) >= INTERVAL);
         if is_due && !self.arena.current().is_closed() {
             self.read(now);
@@ -100,6 +101,7 @@ impl Refusals {
         for reason in OVERLOADS {
             self.read_counter(reason);
         }
+
         // A program that handles the error of its own call may expect only its own records.
         let has_reports = !self.shared.mailbox.losses().journal.is_empty();
         if has_reports || self.shared.settings.client.report_invalid_calls {
@@ -119,9 +121,11 @@ impl Refusals {
         let count = &mut self.counts[reason as usize];
         let seen = arena.refused(reason);
         if seen < count.seen {
+            // The arena was replaced, and its counter has restarted.
             count.before = count.before.saturating_add(count.seen);
             count.seen = 0;
         }
+
         let reported = arena.progress(self.shared.destination).reported_refusals(reason);
         if seen > count.seen.max(reported) {
             let total = count.before.saturating_add(seen);

@@ -5,15 +5,14 @@
 //! would do, or when the machine has no idle time left. One worker means that the batcher encodes
 //! by itself. The free cores are only measured while the answer matters.
 //!
-//! Unless `workers` is set, the batcher decides on their number every 100 ms. It adds workers if
-//! the rings were behind for 90% of that time, or the sender built keyed batches for half of it. It
-//! aims for workers that are 60% busy, and adds one for each free core. Only then, and while
-//! workers run, does it read `/proc/stat` and the cgroups' quotas, at intervals of 0.1 to 1 s. The
-//! sender shares the keyed batches of several partitions with the workers and waits for them. It
-//! then numbers, saves and sends each, as it does alone (I4).
+//! The number is decided once per [`PERIOD`]. Workers are added if the rings were behind for
+//! [`BEHIND_SHARE`] of it, or the sender built keyed batches for [`SENDER_SHARE`] of it. The aim is
+//! a [`UTILIZATION`] of each worker, and at most one is added for each free core. Workers that are
+//! not needed end after [`SURPLUS_TIME`].
 //!
 //! A core is free if it is idle, in the process's CPU affinity, and within its container's CPU
-//! quota. Workers end after about two seconds without work.
+//! quota. `/proc/stat` and the cgroups' quotas tell that, and are read at intervals from [`PERIOD`]
+//! to [`PAUSE_MAX`].
 
 use std::time::Duration;
 
@@ -100,13 +99,14 @@ impl Scaling {
         if now.since(self.period_start) < PERIOD {
             return load.workers;
         }
+
         let needed = self.end_period(now, load);
         let mut workers = self.without_surplus(now, load.workers, needed);
-        if (needed > workers || workers > 1)
-            && let Some(free) = self.measure(now, free_cores)
-        {
+        let depends_on_cores = needed > workers || workers > 1;
+        if depends_on_cores && let Some(free) = self.measure(now, free_cores) {
             workers = self.within_cores(now, workers, needed, free);
         }
+
         if workers != load.workers {
             self.pause = PERIOD;
             self.uncrowded_at = now;
@@ -122,9 +122,11 @@ impl Scaling {
         let sender = share(load.effort.sender.saturating_sub(self.effort.sender));
         let encoding = share(load.effort.encoding.saturating_sub(self.effort.encoding));
         let is_pressed = share(self.behind) >= BEHIND_SHARE || sender >= SENDER_SHARE;
+
         self.period_start = now;
         self.effort = load.effort;
         self.behind = Duration::ZERO;
+
         let needed = ((sender + encoding) / UTILIZATION).ceil() as usize;
         needed.clamp(1, if is_pressed { WORKERS_MAX } else { load.workers })
     }
@@ -145,6 +147,7 @@ impl Scaling {
         if age < self.pause {
             return None;
         }
+
         self.measured_at = Some(now);
         let free = free_cores();
         let is_recent = age <= MEASUREMENT_TIME_MAX;
@@ -159,6 +162,7 @@ impl Scaling {
         if workers > 1 && now.since(self.uncrowded_at) >= CROWDED_TIME {
             return workers - 1;
         }
+
         let whole_cores = (free + 1.0 - CORE_MIN) as usize;
         needed.clamp(workers, workers.saturating_add(whole_cores))
     }

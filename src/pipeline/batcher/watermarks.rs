@@ -44,14 +44,20 @@ impl Watermarks {
         if records == 0 && !self.starts_at_once {
             return;
         }
+
         // The first records get their watermark as soon as in any other client.
-        if self.taken.take_if(|taken| taken.records == 0 && records > 0).is_some() {
+        if records > 0 && self.taken.is_some_and(|taken| taken.records == 0) {
+            self.taken = None;
             self.first_at = None;
         }
 
-        let unchanged = self.seen.filter(|seen| seen.records == records);
-        let seen = *self.seen.insert(unchanged.unwrap_or(Count { records, at: now }));
+        let seen = match self.seen {
+            Some(seen) if seen.records == records => seen,
+            Some(_) | None => Count { records, at: now },
+        };
+        self.seen = Some(seen);
         let first_at = *self.first_at.get_or_insert(now);
+
         let is_due = match self.taken {
             None => now.since(first_at) >= IDLE_TIME,
             Some(taken) if taken.records != records && now.since(seen.at) >= IDLE_TIME => {

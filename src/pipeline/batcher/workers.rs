@@ -4,7 +4,7 @@
 //! groups wait until the earlier ones are taken. A slice borrows an encoder while it is encoded, so
 //! the number of workers can change between any two slices.
 //!
-//! At most two slices per worker are in progress.
+//! At most [`SLICES_PER_WORKER`] slices per worker are in progress.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
@@ -75,7 +75,9 @@ pub(crate) struct Workers {
     is_behind: bool,
     /// Committed groups, whose buffers the next slices reuse.
     spent: Vec<SealedGroup>,
+    /// The ticket number of the slice that [`Workers::take`] returns next.
     next: u64,
+    /// The number of slices that are submitted and not taken yet.
     out: usize,
     slice_bytes: usize,
 }
@@ -98,8 +100,10 @@ impl Workers {
             done: Mutex::default(),
             counters: counters.clone(),
         });
+
         let slice_bytes = first.slice_bytes();
         encoders.idle.lock().push(encoders.enlist(first));
+
         Self {
             threads: WorkerThreads::new(mailbox.work_queue().clone(), counters.clone(), *clock),
             encoders,
@@ -136,6 +140,7 @@ impl Workers {
         if self.fixed.is_some() {
             return;
         }
+
         let workers = self.threads.count().max(1);
         let load = Load { workers, is_behind: self.is_behind, effort: self.threads.effort() };
         let wanted = self.scaling.decide(now, load, || free_cores(&mut self.sample, now));
@@ -154,6 +159,7 @@ impl Workers {
         if count == 1 || self.threads.count() == 1 {
             self.threads.resize(0);
         }
+
         self.encoders.idle.lock().truncate(self.threads.count().max(1));
         self.spent.truncate(self.slices_max());
     }
@@ -188,6 +194,7 @@ impl Workers {
         let encoders = Arc::clone(&self.encoders);
         let spent = self.spent.pop();
         let batcher = (self.threads.count() > 0).then(std::thread::current);
+
         self.threads.submit(Box::new(move || {
             encoders.encode(slice, ticket, spent);
             if let Some(batcher) = batcher {
@@ -236,6 +243,7 @@ impl Encoders {
         if let Some(group) = spent {
             encoder.recycle(group);
         }
+
         let group = self.encode_or_replace(&mut encoder, &slice, ticket);
         self.idle.lock().push(encoder);
         self.done.lock().insert(ticket.number, Done { slice, group });
@@ -254,6 +262,7 @@ impl Encoders {
         if let Ok(Ok(group)) = catch_unwind(AssertUnwindSafe(|| encoder.encode(slice, ticket))) {
             return group;
         }
+
         loop {
             self.counters.batch.panics.add(1);
             let encoded = catch_unwind(AssertUnwindSafe(|| encoder.encode_lost(slice, ticket)));

@@ -37,11 +37,14 @@ impl Causes {
     }
 
     pub(super) fn add(&mut self, loss: &Loss) {
+        // The ranges that start within the new one become part of it.
         let Range { start: first, mut end } = loss.records;
         while let Some((&within, &(its_end, _))) = self.ranges.range(first..end).next() {
             self.ranges.remove(&within);
             end = end.max(its_end);
         }
+
+        // The preceding range is extended if it has the same cause, or may already cover it.
         match self.ranges.range_mut(..first).next_back() {
             Some((_, (before, cause))) if *cause == loss.cause && *before >= first => {
                 *before = end.max(*before);
@@ -51,6 +54,7 @@ impl Causes {
                 self.ranges.insert(first, (end, loss.cause));
             }
         }
+
         if self.ranges.len() > RANGES_MAX
             && let Some((_, (oldest_end, _))) = self.ranges.pop_first()
         {

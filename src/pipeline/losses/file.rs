@@ -84,10 +84,12 @@ fn encode_entry(bytes: &mut Vec<u8>, instance: InstanceId, subject: u16, loss_co
     bytes.extend((loss_count.ranges.range_count() as u32).to_le_bytes());
     bytes.extend(loss_count.total.to_le_bytes());
     bytes.extend(loss_count.end.to_le_bytes());
+
     for range in loss_count.ranges.iter() {
         bytes.extend(range.start.to_le_bytes());
         bytes.extend(range.end.to_le_bytes());
     }
+
     let checksum = crc32c(&bytes[start..]);
     bytes.extend(checksum.to_le_bytes());
 }
@@ -116,10 +118,12 @@ fn decode_entry(rest: &mut &[u8]) -> Option<(InstanceId, u16, LossCount)> {
     let range_count = u32::from_le_bytes(take(rest)?);
     let total = take_count(rest)?;
     let end = take_count(rest)?;
+
     let mut loss_count = LossCount { total, end, is_sum, ..LossCount::default() };
     for _ in 0..range_count {
         loss_count.ranges.insert(take_count(rest)?..take_count(rest)?);
     }
+
     let checksum = crc32c(&entry[..entry.len() - rest.len()]);
     (u32::from_le_bytes(take(rest)?) == checksum).then_some((instance, subject, loss_count))
 }

@@ -91,12 +91,15 @@ impl Journal {
                 ranges.insert(loss.records.clone());
             }
             let total = lost.total.max(ranges.record_count());
+
             let known = self.entries.get(&(lost.instance, Subject::Lost(lost.cause)));
             // A spool counts fewer than were reported only if it has lost counts with its memory.
             let is_reported = known.is_some_and(|entry| entry.reported_total == total);
-            if is_reported || total <= known.map_or(0, |entry| entry.spool_total) {
+            let has_grown = total > known.map_or(0, |entry| entry.spool_total);
+            if is_reported || !has_grown {
                 continue;
             }
+
             for loss in of_cause {
                 self.add(loss);
                 new.push(loss.clone());
@@ -155,6 +158,7 @@ impl Journal {
         if self.entries.get(&key).is_some_and(|entry| entry.reported_total >= total) {
             return;
         }
+
         self.update(key, |entry| {
             entry.loss_count.total = entry.loss_count.total.max(total);
             entry.loss_count.end = entry.loss_count.end.max(loss_count.end);
@@ -252,12 +256,16 @@ impl Journal {
     /// whose total may still grow in this process go last, since they would be counted twice.
     fn free_entries(&mut self) {
         self.entries.retain(|_, entry| entry.is_unreported());
+
         let excess = (self.entries.len() + FREED_AT_ONCE).saturating_sub(ENTRIES_MAX);
         let single = self.entries.iter().filter(|(_, entry)| !entry.loss_count.is_sum);
-        let mut smallest = Vec::from_iter(
-            single.map(|(key, entry)| (entry.spool_total > 0, entry.loss_count.total, *key)),
-        );
+        let mut smallest = Vec::new();
+        for (key, entry) in single {
+            let may_grow = entry.spool_total > 0;
+            smallest.push((may_grow, entry.loss_count.total, *key));
+        }
         sort::ascending(&mut smallest);
+
         for (_, _, key) in smallest.into_iter().take(excess) {
             self.add_to_sum(key);
         }
@@ -269,10 +277,12 @@ impl Journal {
         let Some(removed) = self.entries.remove(&key) else { return };
         self.range_count -= removed.loss_count.ranges.range_count();
         self.unreported_count -= 1;
+
         let (instance, subject) = key;
         let sum =
             self.entries.iter().find(|(key, entry)| key.1 == subject && entry.loss_count.is_sum);
         let sum = sum.map_or(InstanceId(instance.0.map(|byte| !byte)), |(key, _)| key.0);
+
         let total = removed.loss_count.total.max(removed.loss_count.ranges.record_count());
         self.change((sum, subject), |entry| {
             let loss_count = &mut entry.loss_count;

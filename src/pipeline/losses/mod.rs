@@ -14,9 +14,6 @@
 //! report is acknowledged. Reports are written only while the destination accepts records, and one
 //! *round* at a time, so they do not compete with records for a full spool.
 //!
-//! A report goes to the topic that has lost the records. If that cannot take it or is unknown, it
-//! goes to another that works. If none does, it stays in the journal, and no flush waits for it.
-//!
 //! Applications compare `accepted` and `delivered` with their own successful calls, so a refusal
 //! report changes neither. One that is lost counts as an accepted and dropped loss report, since
 //! the spool and `verify` count it as lost. A withdrawn report is not lost, because the journal has
@@ -28,16 +25,17 @@
 //! adopted orphan's journal is added to it, and a drained orphan is removed as soon as that is
 //! saved. If the disk is full, the orphan stays until its reports are acknowledged.
 //!
-//! The journal holds 32,768 ranges and 16,384 totals, including those of adopted orphans. Beyond
-//! that, the oldest ranges are merged, and their report states only how many records below some
-//! number were lost. The totals of further processes are added up under a new instance ID, and
-//! `verify` then shows their gaps as missing.
+//! The journal's size is limited, including what it has of adopted orphans. Beyond
+//! [`journal::RANGES_MAX`], the oldest ranges are merged, and their report states only how many
+//! records below some number were lost. Beyond [`journal::ENTRIES_MAX`], the totals of further
+//! processes are added up under a new instance ID, and `verify` then shows their gaps as missing.
 //!
-//! Reports are ordinary records, written at most once a second or at a flush. The batcher writes
-//! one round at a time, and an entry is cleared when the whole round is acknowledged. The slot then
-//! keeps the reported totals, so that its adopter does not repeat them.
+//! A round is written at most once a second or at a flush, and an entry is cleared when the whole
+//! round is acknowledged. The slot then keeps the reported totals, so that its adopter does not
+//! repeat them.
 //!
-//! An entry goes to the first topic that applies:
+//! An entry goes to the first topic that applies. If none does, it stays in the journal, and no
+//! flush waits for it.
 //!
 //! 1. Each topic that has lost its records, if it has taken or rejected one and its backlog has not
 //!    stood still for 2 s. The first gets the ranges, and the others only the total. These topics
@@ -211,10 +209,11 @@ impl Losses {
     pub(crate) fn observe(&mut self, observation: &Observation<'_>) {
         self.observed_at = observation.now;
         self.topics.observe(observation);
+
         let Some(round) = &mut self.round else { return };
         let is_old = observation.now.since(round.written_at) >= PARTITION_PATIENCE;
         let is_held = |Target { topic, .. }: &Target| {
-            self.topics.is_stuck(topic) || is_old && self.topics.is_blocked(topic)
+            self.topics.is_stuck(topic) || (is_old && self.topics.is_blocked(topic))
         };
         let mut targets = self.pending.range(round.records.clone()).map(|(_, target)| target);
         if targets.any(is_held) && self.topics.has_working() {
@@ -272,10 +271,12 @@ impl Losses {
         let Some(general) = self.general_topic() else { return Written::default() };
         let contents = self.journal.next_reports();
         let takers = Vec::from_iter(self.takers());
+
         let mut writer = ReportWriter::new(slice, self.own, first_record, ticks, has_keys);
         for (key, loss_count) in &contents {
             let mut topics = takers.iter().filter(|it| it.0 == *key).map(|(_, topic)| topic);
             writer.write(topics.next().unwrap_or(general), *key, loss_count);
+
             // One list of the records is enough, and it can be long.
             let total =
                 LossCount { total: loss_count.total, end: loss_count.end, ..LossCount::default() };
@@ -283,6 +284,7 @@ impl Losses {
                 writer.write(topic, *key, &total);
             }
         }
+
         let (written, targets) = writer.finish();
         self.round = Some(Round {
             contents,
@@ -333,12 +335,14 @@ impl Losses {
             }
             return true;
         };
+
         if !self.topics.has_withdrawal(topic) {
             self.topics.on_report_rejected(topic);
             if !self.topics.has_willing() {
                 return false;
             }
         }
+
         if let Some(round) = &mut self.round {
             round.has_lost_report |= round.records.contains(&number);
         }
@@ -377,6 +381,7 @@ impl Losses {
                 }
             }
         }
+
         let is_over = |round: &Round| {
             round.unnumbered.is_empty()
                 && self.pending.range(round.records.clone()).next().is_none()
@@ -391,6 +396,7 @@ impl Losses {
         if !round.has_lost_report {
             return self.journal.acknowledge(&round.contents);
         }
+
         for pair in round.affected.into_iter().take(AFFECTED_MAX - self.affected.len()) {
             self.affected.insert(pair);
         }

@@ -40,19 +40,23 @@ impl Reported {
     ) -> Option<Self> {
         let listed = Loss::all_from_header(header(loss::HEADER_NAME)?, writer);
         let mut loss_count = LossCount::default();
+
         if let Some(refused) = header(refused::HEADER_NAME).and_then(Refused::parse) {
             let reason = Refusal::ALL.into_iter().find(|it| it.name() == refused.reason)?;
             loss_count.total = refused.total;
             return Some(Self { key: (refused.instance, Subject::Refused(reason)), loss_count });
         }
+
         if let Some(lost) = header(lost_total::HEADER_NAME).and_then(LostTotal::parse) {
             loss_count.total = lost.total;
             loss_count.end = lost.end;
         }
+
         for loss in &listed {
             loss_count.ranges.insert(loss.records.clone());
             loss_count.end = loss_count.end.max(loss.records.end);
         }
+
         let first = listed.first()?;
         Some(Self { key: (first.instance, Subject::Lost(first.cause)), loss_count })
     }
@@ -114,6 +118,7 @@ impl<'a> ReportWriter<'a> {
     ) {
         let is_refusal = matches!(subject, Subject::Refused(_));
         self.stream = self.stream_of(Target { topic: topic.clone(), is_refusal });
+
         let LossCount { total, end, .. } = *loss_count;
         match subject {
             Subject::Refused(reason) => {
@@ -148,6 +153,7 @@ impl<'a> ReportWriter<'a> {
         for records in ranges {
             Loss { instance, records: records.clone(), cause }.append_to_header(&mut header);
         }
+
         let count: u64 = ranges.iter().map(|range| range.end - range.start).sum();
         let mut body = match ranges.first() {
             Some(Range { start, .. }) => {
@@ -163,6 +169,7 @@ impl<'a> ReportWriter<'a> {
         if total > count {
             body += &format!(", {total} in total");
         }
+
         self.push(&body, &header, lost_total::HEADER_NAME, &lost.to_string());
     }
 

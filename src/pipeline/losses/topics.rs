@@ -79,9 +79,12 @@ impl Topics {
         let Observation { now, is_reachable, may_test, waiting, blocked } = *observation;
         self.now = now;
         self.may_test = may_test;
+
+        // A topic with a backlog is tracked from now on.
         for name in waiting {
             self.update(name, |_| {});
         }
+
         for (name, topic) in self.known.iter_mut() {
             let since = topic.waiting_since.filter(|_| is_reachable).unwrap_or(now);
             topic.waiting_since = waiting.contains(&name).then_some(since);
@@ -141,8 +144,9 @@ impl Topics {
     /// that it has rejected them, which shows that it exists.
     pub(super) fn takes_own_report(&self, name: &str, has_answered: bool) -> bool {
         let standing = self.standing(name);
-        !self.holds(name, |topic| topic.rejects_reports)
-            && (standing == Standing::Working || has_answered && standing == Standing::Untested)
+        let is_promising =
+            standing == Standing::Working || (has_answered && standing == Standing::Untested);
+        is_promising && !self.holds(name, |topic| topic.rejects_reports)
     }
 
     /// Returns the topic for the reports that cannot go to the topic of their records, or `None` if
@@ -151,12 +155,14 @@ impl Topics {
         if self.is_undecided(&self.default) {
             return None;
         }
+
         let is_willing = |name: &&Arc<str>| !self.holds(name, |topic| topic.rejects_reports);
         let names = std::iter::once(&self.default).chain(self.known.keys());
         let working = names.filter(|name| self.standing(name) == Standing::Working);
         if let Some(name) = working.clone().find(is_willing) {
             return Some(name);
         }
+
         if self.has_undecided() {
             return None;
         }
@@ -182,7 +188,7 @@ impl Topics {
     /// Returns whether the last resort, the URL's topic, is refused, and no other is about to work.
     pub(super) fn are_exhausted(&self) -> bool {
         let is_refused = |topic: &Topic| {
-            topic.withholds_reports(self.now) || topic.is_blocked && topic.is_stuck(self.now)
+            topic.withholds_reports(self.now) || (topic.is_blocked && topic.is_stuck(self.now))
         };
         self.holds(&self.default, is_refused) && !self.has_undecided()
     }

@@ -11,10 +11,13 @@ use crate::storage::slots::FoundSlot;
 /// Returns the command that sends the orphans of `name` to their own destinations. `root` is their
 /// spool root, unless the command finds that by itself.
 pub(crate) fn drain(root: Option<&Path>, name: &str) -> String {
-    let root = root.filter(|root| *root != slots::default_root());
-    let root = root.map(|root| std::path::absolute(root).unwrap_or_else(|_| root.to_owned()));
-    let root = root.map(|root| shell::quoted(&root.to_string_lossy()) + " ").unwrap_or_default();
-    format!("logdrive drain {root}{}", shell::flag("--name", name))
+    let flag = shell::flag("--name", name);
+    let Some(root) = root.filter(|root| *root != slots::default_root()) else {
+        return format!("logdrive drain {flag}");
+    };
+
+    let root = std::path::absolute(root).unwrap_or_else(|_| root.to_owned());
+    format!("logdrive drain {} {flag}", shell::quoted(&root.to_string_lossy()))
 }
 
 /// Returns the command that sends `slot`, and the other orphans of its name and destination, to
@@ -47,6 +50,7 @@ pub(crate) fn lost_rings_sent_to(lost: &[&FoundSlot], to: Option<&Destination>) 
     // A process has a slot for each destination.
     let runs = lost.iter().map(|one| lost.iter().filter(|other| other.name == one.name).count());
     let runs = counted(runs.max()? as u64, "earlier run");
+
     let mut destinations = lost.iter().filter_map(|slot| slot.destination.as_ref());
     let were_for_receivers = destinations.any(Destination::is_receivers);
     let check = if were_for_receivers && to.is_some_and(|to| !to.is_receivers()) {
@@ -58,6 +62,7 @@ pub(crate) fn lost_rings_sent_to(lost: &[&FoundSlot], to: Option<&Destination>) 
     } else {
         "their number is unknown".to_owned()
     };
+
     if lost.iter().any(|slot| slot.has_lost_spool()) {
         return Some(format!(
             "the spool of {runs} of {service} is gone, as after a reboot, so any waiting \

@@ -109,12 +109,13 @@ impl FlushTracker {
     pub(crate) fn request_for(&self, goal: Goal) -> u64 {
         // AcqRel: pairs with `requested`, so the batcher sees the caller's earlier records.
         let request = self.requested.fetch_add(1, Ordering::AcqRel) + 1;
-        match goal {
-            // Relaxed: waking the batcher publishes it.
-            Goal::Resolved => _ = self.requested_resolved.fetch_max(request, Ordering::Relaxed),
-            // Relaxed: as above.
-            Goal::Stored => _ = self.requested_stored.fetch_max(request, Ordering::Relaxed),
-        }
+
+        let latest = match goal {
+            Goal::Resolved => &self.requested_resolved,
+            Goal::Stored => &self.requested_stored,
+        };
+        // Relaxed: waking the batcher publishes it.
+        latest.fetch_max(request, Ordering::Relaxed);
         request
     }
 
@@ -209,6 +210,7 @@ impl FlushTracker {
             self.completed.fetch_max(request, Ordering::Release);
             has_completed = true;
         }
+
         drop(state);
         if has_completed {
             self.changed.notify_all();
@@ -266,10 +268,12 @@ impl FlushTracker {
             self.resolved.notify_all();
             state = self.state.lock();
         }
+
         let Some(watcher) = &self.watcher else {
             // Without a watcher, individual batches are not tracked.
             return;
         };
+
         // A batch lost to spool damage is never read. It counts as resolved once `taken` passes it,
         // so that also wakes the watcher.
         let mut has_progress = state.taken < taken;
@@ -285,6 +289,7 @@ impl FlushTracker {
                 }
             }
         }
+
         drop(state);
         if has_progress {
             watcher();

@@ -35,6 +35,7 @@ impl LocalOutput {
             file: file_options(settings),
             style: line_style(settings),
         };
+
         Some(Arc::new(Self {
             output: Arc::new(Output::new(options)),
             sites: Arc::default(),
@@ -60,10 +61,12 @@ impl LocalOutput {
         snapshot.accepted += records;
         snapshot.sender.delivered += records;
         snapshot.sender.bytes_wire += bytes;
+
         let Some(own) = snapshot.sender.receivers.first_mut() else { return };
         own.batches += records;
         own.records += records;
         own.bytes += bytes;
+
         if own.is_connected && self.output.blocked_for() >= STALLED_AFTER {
             own.is_connected = false;
             own.failures += 1;

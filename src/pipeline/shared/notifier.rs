@@ -3,7 +3,7 @@
 //! The thread and its bounded queue exist only if a callback is registered. The other threads only
 //! append to the queue, so a slow callback cannot block them.
 //!
-//! The callback is called in at most ten bursts per second, and adjacent losses are merged while
+//! The callback is called in bursts, [`BURST_INTERVAL`] apart, and adjacent losses are merged while
 //! they wait. A callback that logs its events therefore cannot cause an unbounded feedback loop.
 //!
 //! Invariants:
@@ -101,11 +101,13 @@ impl Notifier {
     /// is never joined, because a callback may block.
     pub(crate) fn start(&self) -> io::Result<()> {
         let Some(shared) = &self.shared else { return Ok(()) };
-        let parts = Arc::new(Mutex::new(Some(shared.clone())));
-        let counters = shared.counters.clone();
-        if std::mem::replace(&mut shared.state.lock().is_running, true) {
+        let was_running = std::mem::replace(&mut shared.state.lock().is_running, true);
+        if was_running {
             return Ok(());
         }
+
+        let parts = Arc::new(Mutex::new(Some(shared.clone())));
+        let counters = shared.counters.clone();
         let started = supervise::start("logdrive-event", counters, parts, |shared| shared.run());
         if started.is_err() {
             shared.state.lock().is_running = false;
@@ -132,13 +134,17 @@ impl Notifier {
     fn queue(&self, item: Queued) {
         let Some(shared) = &self.shared else { return };
         let mut state = shared.state.lock();
-        if state.queue.iter_mut().any(|queued| queued.merge(&item)) {
-            return;
+        for queued in &mut state.queue {
+            if queued.merge(&item) {
+                return;
+            }
         }
+
         if state.is_stopped || state.queue.len() == QUEUE_EVENTS_MAX {
             shared.counters.events.lost.add(1);
             return;
         }
+
         state.queue.push_back(item);
         drop(state);
         shared.changed.notify_all();
@@ -153,12 +159,15 @@ impl Notifier {
         let mut state = shared.state.lock();
         state.ends = true;
         shared.changed.notify_all();
+
         if state.calling != Some(thread::current_id()) {
             state = shared.wait(state, deadline, |state| state.is_running);
         }
+
         state.is_stopped = true;
         shared.counters.events.lost.add(state.queue.len() as u64);
         state.queue.clear();
+
         if state.calling.is_some_and(|caller| caller != thread::current_id()) {
             drop(shared.wait(state, CALLBACK_WAIT_MIN, |state| state.calling.is_some()));
         }
@@ -169,6 +178,7 @@ impl EventQueue {
     fn run(&self) {
         // Records that the callback logs must be treated as the application's, not as logdrive's.
         own_thread::mark(false);
+
         while let Some(burst) = self.next_burst() {
             for _ in 0..burst {
                 let Some(event) = self.begin_call() else { break };
@@ -181,6 +191,7 @@ impl EventQueue {
                 }
                 self.end_call();
             }
+
             drop(self.wait(self.state.lock(), BURST_INTERVAL, |state| !state.ends));
         }
     }

@@ -109,6 +109,7 @@ pub(crate) fn make_arena(
             info.written_flag = StreamId::written_to(index);
         }
     }
+
     let dir = path.parent().unwrap_or(&path);
     let share = if dir == slot.spool_dir() { spool_share } else { TmpfsBudget::of(dir) };
     // The arena must hold two records of the maximum size, as validation requires of an explicit
@@ -117,21 +118,27 @@ pub(crate) fn make_arena(
     let automatic = share.map_or(Some(ARENA_BYTES_MAX), |share| share.arena_bytes());
     let create = |bytes: u64, is_sparse| {
         let options = ring_options(settings, bytes.max(least));
-        let arena = create_arena(
-            &path,
-            (&destination_infos, recorder_bytes(settings)),
-            &options,
-            is_sparse,
-            |_| Ok(()),
-        );
-        Some((arena.ok()?, options))
+        let header = (&destination_infos[..], recorder_bytes(settings));
+        let arena = create_arena(&path, header, &options, is_sparse, |_| Ok(())).ok()?;
+        Some((arena, options))
     };
+
     // Only tmpfs allocates through a mapping reliably, and only there does a file cost memory.
-    let sparse = automatic.filter(|_| share.is_some() && settings.ring.bytes_max.is_none());
-    let whole = settings.ring.bytes_max.or(automatic.map(|bytes| bytes.min(ARENA_BYTES_MAX)));
-    if let Some(made) = sparse.and_then(|it| create(it, true)).or_else(|| create(whole?, false)) {
+    let may_be_sparse = share.is_some() && settings.ring.bytes_max.is_none();
+    if may_be_sparse
+        && let Some(bytes) = automatic
+        && let Some(made) = create(bytes, true)
+    {
         return Ok(made);
     }
+
+    let whole = settings.ring.bytes_max.or(automatic.map(|bytes| bytes.min(ARENA_BYTES_MAX)));
+    if let Some(bytes) = whole
+        && let Some(made) = create(bytes, false)
+    {
+        return Ok(made);
+    }
+
     // Without room for a file, the arena uses private memory, which the statistics show.
     let options = ring_options(settings, whole.unwrap_or(0).max(least));
     let arena = Arena::create_for(
@@ -157,9 +164,14 @@ pub(crate) fn create_arena(
 ) -> io::Result<Arena> {
     let create = if is_sparse { Mapping::create_sparse } else { Mapping::create };
     let mut is_created = false;
-    let map = |bytes| create(path, bytes).inspect(|_| is_created = true);
+    let map = |bytes| {
+        let mapping = create(path, bytes);
+        is_created = mapping.is_ok();
+        mapping
+    };
     let arena = Arena::create_for(destination_infos, recorder_bytes, options, map)
-        .and_then(|it| prepare(&it).map(|()| it));
+        .and_then(|arena| prepare(&arena).map(|()| arena));
+
     if arena.is_err() && is_created {
         // If the removal fails, recovery removes the file later, since it has no records.
         let _removed = fs::remove_file(path);
@@ -212,6 +224,7 @@ pub(crate) fn spool_options_within(
         (SEGMENT_BYTES_DEFAULT, Some(share)) => share.segment_bytes(SEGMENT_BYTES_DEFAULT),
         (bytes, Some(_) | None) => bytes,
     };
+
     // Destinations that are down must leave space for the others.
     let destinations = settings.destination_count() as u64;
     let automatic_bytes = || match (share, FileSystem::of(slot.spool_dir())) {
@@ -221,6 +234,7 @@ pub(crate) fn spool_options_within(
         }
         (None, _ample_or_unknown) => DISK_SPOOL_BYTES,
     };
+
     let headroom = share.filter(|_| settings.spool.bytes_max.is_none());
     spool::Options {
         segment_bytes,

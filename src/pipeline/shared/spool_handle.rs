@@ -31,6 +31,7 @@ impl SpoolHandle {
             losses.push(Loss { instance, records: damage.records, cause: Cause::Damaged });
             damages += 1;
         }
+
         losses.retain(|loss| !loss.records.is_empty());
         (losses, damages)
     }
@@ -41,6 +42,7 @@ impl SpoolHandle {
         let totals = self.reader.totals();
         let instance = self.slot.instance();
         let damaged = if self.reader.has_unreadable_records() { 0 } else { totals.damaged };
+
         let dropped = DropReason::ALL.map(|it| (Cause::Dropped(it), totals.dropped[it as usize]));
         let counts = dropped.into_iter().chain([(Cause::Damaged, damaged)]);
         let lost = |(cause, total)| LostTotal { instance, cause, total, end: totals.records };
@@ -61,16 +63,19 @@ impl SpoolHandle {
             slot.maintain();
             reader.handle_removed_files();
         }
+
         let Some(writer) = writer else {
             reader.persist();
             return Ok(false);
         };
+
         if reader.is_drained() {
             slot.note_resolved(reader.resolved_end())?;
         }
         if !spool::remove_drained(writer, reader)? {
             return Ok(false);
         }
+
         slot.remove()?;
         Ok(true)
     }

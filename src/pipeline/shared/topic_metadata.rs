@@ -136,6 +136,7 @@ impl TopicMetadata {
         if before.is_none() && by_topic.len() >= TOPICS_MAX {
             return;
         }
+
         let mut known = before.unwrap_or(unknown);
         update(&mut known);
         if before != Some(known) {

@@ -53,6 +53,7 @@ impl Warnings {
     pub(in crate::pipeline) fn new(settings: &Arc<Settings>, counters: Arc<Counters>) -> Arc<Self> {
         let destinations = settings.each_destination().iter();
         let monitors = destinations.map(|it| Monitor::new(it.spool.dir.is_some())).collect();
+
         let settings = &settings.client;
         let ignored = settings.ignored_variables.iter().filter(|_| settings.warnings).cloned();
         let kind = WarningKind::Configuration;
@@ -64,6 +65,7 @@ impl Warnings {
             dispatcher: None,
             thread: ManuallyDrop::new(None),
         });
+
         Arc::new(Self {
             is_enabled: settings.warnings,
             counters,
@@ -80,9 +82,12 @@ impl Warnings {
 
     /// Queues `warnings`, as [`Warnings::add`] does.
     pub(in crate::pipeline) fn extend(&self, warnings: Vec<Warning>) {
+        if !self.is_enabled {
+            return;
+        }
+
         let mut state = self.state.lock();
-        let room =
-            if self.is_enabled { PENDING_MAX.saturating_sub(state.pending.len()) } else { 0 };
+        let room = PENDING_MAX.saturating_sub(state.pending.len());
         state.pending.extend(warnings.into_iter().take(room));
     }
 
@@ -94,6 +99,7 @@ impl Warnings {
             return;
         }
         reasons.push(reason.to_owned());
+
         let message = format!(
             "flight recorder: {reason}. To record calls through the framework's own dispatch, set \
              the logger to DEBUG and open `level=info&recorder=debug`"
@@ -112,35 +118,30 @@ impl Warnings {
         health: &Health,
         check: Check,
     ) {
+        let is_periodic = check == Check::Periodic;
         let mut state = self.state.lock();
-        if self.is_enabled && (state.pending.len() < PENDING_MAX || check != Check::Periodic) {
-            for mut warning in
-                state.monitors[of.destination].check(health, of.clock.moment(), check)
-            {
-                if warning.kind == WarningKind::Undelivered && warning.count > 0 {
-                    let slot_dirs = SlotDirs::of(&of.settings);
-                    let command = advice::drain(Some(&slot_dirs.spool), &slot_dirs.name);
-                    warning.message =
-                        format!("{}; {}", warning.message, advice::to_deliver(&command));
-                }
-                // A refused call concerns all destinations.
-                if warning.kind != WarningKind::Refused {
-                    warning.message = of.settings.labelled(&warning.message);
-                }
-                state.pending.push_back(warning);
+
+        let has_room = state.pending.len() < PENDING_MAX || !is_periodic;
+        if self.is_enabled && has_room {
+            let found = state.monitors[of.destination].check(health, of.clock.moment(), check);
+            for warning in found {
+                state.pending.push_back(with_context(warning, of));
             }
         }
+
         let is_notified = self.notify(&mut state);
-        if check != Check::Periodic && !is_notified {
+        if is_periodic {
+            return;
+        }
+
+        if !is_notified {
             // This is the last chance to report a loss. The callback is bypassed, because the
             // caller may hold a lock that it takes.
             let pending = std::mem::take(&mut state.pending);
             drop(state);
             let _no_other_channel =
                 stderr::write_within(&String::from_iter(pending.iter().map(line)), DRAIN_TIMEOUT);
-        } else if check != Check::Periodic
-            && state.dispatcher.is_none_or(|id| id != thread::current_id())
-        {
+        } else if state.dispatcher.is_none_or(|id| id != thread::current_id()) {
             // The thread is joined, so that it outlives neither an unloaded plugin nor a leak check
             // at exit.
             let thread = state.thread.take();
@@ -172,6 +173,7 @@ impl Warnings {
             notify.call(&());
             return true;
         }
+
         let warnings = self.clone();
         let _blocked = signals::block_all();
         // If the thread cannot be started, the next check retries.
@@ -195,9 +197,25 @@ impl Warnings {
             }
             state = self.state.lock();
         }
+
         state.is_dispatching = false;
         state.dispatcher = None;
     }
+}
+
+/// Adds the destination's label to `warning`, and the command that delivers waiting records.
+fn with_context(mut warning: Warning, of: &DestinationContext) -> Warning {
+    if warning.kind == WarningKind::Undelivered && warning.count > 0 {
+        let slot_dirs = SlotDirs::of(&of.settings);
+        let command = advice::drain(Some(&slot_dirs.spool), &slot_dirs.name);
+        warning.message = format!("{}; {}", warning.message, advice::to_deliver(&command));
+    }
+
+    // A refused call concerns all destinations.
+    if warning.kind != WarningKind::Refused {
+        warning.message = of.settings.labelled(&warning.message);
+    }
+    warning
 }
 
 /// Formats `warning` as one line for standard error.

@@ -3,6 +3,9 @@
 //! The batcher queues jobs and collects their results later. The sender instead *shares* a list of
 //! items, works on it too, and continues when all are done. Without threads, each does its own
 //! work, so the number of threads may change at any time.
+//!
+//! The sender shares the keyed batches of several partitions. It then numbers, saves and sends
+//! each, as it does alone (invariant I4 in docs/design.md).
 
 use std::collections::VecDeque;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -82,6 +85,8 @@ impl WorkQueue {
             Mutex::new(Progress { items: items.into_iter().enumerate(), results, unfinished });
         let list =
             Arc::new(SharedList { progress, finished: Condvar::default(), work: Box::new(work) });
+
+        // The calling thread takes one item itself.
         let mut state = self.state.lock();
         for _ in 0..state.threads.min(unfinished.saturating_sub(1)) {
             let list = Arc::clone(&list);
@@ -89,6 +94,7 @@ impl WorkQueue {
         }
         drop(state);
         self.changed.notify_all();
+
         list.work_off();
         self.state.lock().shares.clear();
         let mut progress = list.finished.wait_while(list.progress.lock(), |it| it.unfinished > 0);
@@ -180,16 +186,19 @@ impl WorkerThreads {
         if count == self.threads.len() {
             return;
         }
+
         self.queue.state.lock().threads = count;
         self.queue.changed.notify_all();
         for thread in self.threads.drain(count.min(self.threads.len())..) {
             thread.join();
         }
+
         while self.threads.len() < count
             && let Ok(thread) = self.start()
         {
             self.threads.push(thread);
         }
+
         let mut state = self.queue.state.lock();
         state.threads = self.threads.len();
         if self.threads.is_empty() {

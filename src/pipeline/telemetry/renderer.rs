@@ -98,6 +98,7 @@ fn sites_as_json(sites: &[SiteActivity]) -> String {
             json::write_string(&mut out, text.as_bytes());
         }
         out.push(b'}');
+
         if out.len() > SITES_BYTES_MAX {
             break;
         }

@@ -59,6 +59,7 @@ impl SiteRates {
             let newest = Sample { at: now, counts: counts.collect() };
             self.older = std::mem::replace(&mut self.newer, newest);
         }
+
         let seconds = now.since(self.older.at).as_secs_f64().max(1.0);
         let mut busiest = Vec::with_capacity(sites.len());
         for (key, mut site) in sites {
@@ -67,6 +68,8 @@ impl SiteRates {
             site.suppressed_rate = site.suppressed.saturating_sub(suppressed) as f64 / seconds;
             busiest.push(site);
         }
+
+        // The sorts are stable, so the size decides between equal rates.
         sort::by_key(&mut busiest, |site| Reverse(site.count.bytes));
         sort::by(&mut busiest, |a, b| {
             (b.rate + b.suppressed_rate).total_cmp(&(a.rate + a.suppressed_rate))
@@ -84,6 +87,7 @@ fn merge(counts: Vec<SiteCount>, suppressed: &HashMap<SiteTag, u64>) -> HashMap<
     let limited = suppressed
         .iter()
         .map(|(tag, calls)| (SiteCount::empty(&tag.label().unwrap_or_default()), *calls));
+
     let mut sites = HashMap::<u64, SiteActivity>::new();
     for (count, suppressed) in counts.into_iter().map(|count| (count, 0)).chain(limited) {
         let key = key_of(&count.label());
@@ -94,10 +98,8 @@ fn merge(counts: Vec<SiteCount>, suppressed: &HashMap<SiteTag, u64>) -> HashMap<
                 site.suppressed += suppressed;
             }
             None => {
-                _ = sites.insert(
-                    key,
-                    SiteActivity { count, suppressed, rate: 0.0, suppressed_rate: 0.0 },
-                )
+                let site = SiteActivity { count, suppressed, rate: 0.0, suppressed_rate: 0.0 };
+                sites.insert(key, site);
             }
         }
     }

@@ -37,10 +37,12 @@ impl RecentPeak {
     /// Returns how many free arena chunks should stay backed by memory, given that `used` chunks
     /// are in use now. That is enough to reach the recent peak again, plus a margin.
     pub(super) fn spare_chunks(&mut self, now: Moment, used: u32) -> u32 {
-        if now.since(*self.window_start.get_or_insert(now)) >= WINDOW {
+        let window_start = *self.window_start.get_or_insert(now);
+        if now.since(window_start) >= WINDOW {
             *self = Self { current: 0, previous: Some(self.current), window_start: Some(now) };
         }
         self.record(used);
+
         let peak = self.current.max(self.previous.unwrap_or(0));
         let least = if self.previous.is_some() { MARGIN_CHUNKS_MIN } else { FIRST_MARGIN_CHUNKS };
         peak - used + peak.clamp(least, MARGIN_CHUNKS_MAX)

@@ -5,49 +5,53 @@
 //! applies the decision's admission, and the sender its compaction and eviction.
 //!
 //! A client that is opening has no inventory yet. `recovery::reclaim` then decides whether to evict
-//! at all, and asks this module only how much. For each policy, these situations lead to an action:
+//! at all, and asks this module only how much.
 //!
-//! * Any policy: Half of the quota is used.
-//!   * Action: Compact the segments that are at least half resolved. The copy can briefly exceed
-//!     the quota by a segment.
-//! * `drop_oldest`: A commit finds the spool full.
-//!   * Action: Evict about a segment from the largest queue and those at least half as large, from
-//!     orphans first. Keep batches in flight, and errors up to a quarter of the queue.
-//! * `drop_oldest`: The spools exceed the quota by two segments.
-//!   * Action: Evict from the adopted queues that cannot be delivered, at most as much as this
-//!     process has written.
-//! * `drop_oldest`: A client opens, and the orphans that an earlier process has already recovered
-//!   exceed the quota.
-//!   * Action: Evict their oldest segments, if no process is running, there are over 64, they hold
-//!     twice the quota, or the disk is filling up.
-//! * `drop_oldest`: Only the reserve and the headroom are free, and the spool holds an error or an
-//!   orphan.
-//!   * Action: Refuse DEBUG and TRACE of the topics that are blocked or have a backlog, unless the
-//!     client has `ring.full=block` or several destinations.
-//! * `drop_oldest` with a working file: The spool is full.
-//!   * Action: Evict nothing and let the rings fill, since the file makes room about as fast.
-//! * `drop_newest`, `block`: Only twice the reserve and the headroom are free, counting the records
-//!   in the rings.
-//!   * Action: Refuse records below WARN of blocked topics, and of the largest if it holds a
-//!     quarter of the quota, provided that another topic flows.
-//! * `drop_newest`, `block`: Only the reserve and the headroom are free, counted likewise.
-//!   * Action: Refuse all records of those topics, and pause a sidecar's sources for them.
-//! * `drop_newest`, `block`: Only the reserve is free.
-//!   * Action: Refuse all records below WARN.
-//! * `drop_newest`, `block`: Orphans leave less than 10% of the quota, or nothing.
-//!   * Action: Refuse records below WARN, or all, of the topics that are blocked or have a backlog.
+//! A *queue* is the backlog of one topic, with Kafka's keyed records and each Elasticsearch day
+//! counted separately. A spool's *share* is the quota less the other spools, but at least two
+//! segments. The *reserve* is a part of that share ([`RESERVE_DIVISOR`]). The *headroom* is
+//! [`HEADROOM_SEGMENTS`] or a part of the quota ([`HEADROOM_DIVISOR`]), whichever is more, and at
+//! most half of the quota. A topic is *stuck* if it is blocked or has a backlog.
 //!
-//! A spool's *share* is the quota less the other spools, but at least two segments. The *reserve*
-//! is 10% of that share. The *headroom* is three segments or 10% of the quota, whichever is more,
-//! and at most half of the quota. A backlog below an eighth of the headroom does not limit its
-//! topic, unless more than two such topics are blocked. They then share a quarter of the headroom.
+//! With any policy, the segments that are at least half resolved are compacted once half of the
+//! quota is used. The copy can briefly exceed the quota by a segment.
+//!
+//! # `drop_newest` and `block`
+//!
+//! | What is free | Refused records | Of which topics |
+//! |---|---|---|
+//! | Only twice the reserve and the headroom | Below WARN | Those kept out |
+//! | Only the reserve and the headroom | All, and a sidecar's sources pause | Those kept out |
+//! | Only the reserve | Below WARN | All |
+//! | Orphans leave less than the quota / [`RESERVE_DIVISOR`] | Below WARN | The stuck ones |
+//! | Orphans leave nothing | All | The stuck ones |
+//!
+//! The first two rows count the records in the rings as stored. Provided that another topic flows,
+//! the blocked topics are *kept out*, and so is the largest if it is large ([`LARGE_DIVISOR`]). A
+//! small backlog does not limit its topic ([`SMALL_DIVISOR`], [`SMALL_TOPICS_MAX`]).
+//!
+//! # `drop_oldest`
+//!
+//! | Situation | What is evicted |
+//! |---|---|
+//! | A commit finds the spool full | About a segment of the largest queues, from orphans first |
+//! | The same, with a working file | Nothing: the rings fill ([`Policy::Wait`]) |
+//! | The spools exceed the quota by two segments | Adopted queues that cannot be delivered |
+//! | A client opens, and recovered orphans exceed the quota | Their oldest segments |
+//!
+//! The largest queues are those at least half as large as the largest. They keep their batches in
+//! flight, and their errors up to a limit ([`ERRORS_DIVISOR`]). From adopted queues, a process
+//! evicts at most as much as it has written. At opening, only orphans that an earlier process has
+//! already recovered count, and only if no process is running, there are over 64, they hold twice
+//! the quota, or the disk is filling up.
+//!
+//! DEBUG and TRACE of the stuck topics are refused once only the reserve and the headroom are free,
+//! if the spool holds an error or an orphan. A client with `ring.full=block` or several
+//! destinations is exempt.
 //!
 //! Eviction by queue needs a working disk with room for a compacted copy. Without that, or if
 //! nothing else frees space, the whole oldest segment is dropped, and its batches in flight count
 //! as `in_doubt`.
-//!
-//! A *queue* is the backlog of one topic, with Kafka's keyed records and each Elasticsearch day
-//! counted separately.
 
 use std::collections::BTreeMap;
 
@@ -211,9 +215,11 @@ pub(crate) struct Decision {
 /// Decides which log calls are refused, whether to compact, and which records to evict.
 pub(crate) fn decide(inventory: &Inventory, occasion: Occasion) -> Decision {
     let Inventory { usage, loads, .. } = inventory;
+
     // A topic that is kept out has a reserve of its own for WARN and above, before the headroom.
     let is_tight = usage.policy == Policy::Refuse && usage.nears_headroom(usage.reserve_bytes());
     let kept_out = if is_tight { kept_out(inventory) } else { StreamSet::NONE };
+
     let admission = match usage.policy {
         Policy::Refuse => refusing_admission(inventory, kept_out),
         Policy::Evict if sheds_debug(inventory) => {
@@ -221,6 +227,7 @@ pub(crate) fn decide(inventory: &Inventory, occasion: Occasion) -> Decision {
         }
         Policy::Evict | Policy::Wait => Admission::OPEN,
     };
+
     // While every topic is being delivered, segments are released soon without compaction.
     let has_blocked = loads.is_online && loads.queues.values().any(|load| load.is_blocked);
     let compaction = if is_tight && (kept_out != StreamSet::NONE || has_blocked) {
@@ -230,10 +237,12 @@ pub(crate) fn decide(inventory: &Inventory, occasion: Occasion) -> Decision {
     } else {
         Compaction::None
     };
+
     let eviction = match usage.policy {
         Policy::Evict => eviction(inventory, occasion),
         Policy::Refuse | Policy::Wait => Eviction::None,
     };
+
     Decision { admission, kept_out, compaction, eviction }
 }
 
@@ -288,9 +297,11 @@ fn kept_out(inventory: &Inventory) -> StreamSet {
     let by_stream = Vec::from_iter(streams.iter().map(|topic| loads.of_topic(topic)));
     let largest = loads.queues.keys().map(|key| loads.of_topic(&key.topic).bytes).max();
     let large_bytes = largest.unwrap_or(0).max(usage.quota_bytes / LARGE_DIVISOR);
+
     let flowing = by_stream.iter().filter(|load| loads.flows(load)).count();
     let small = by_stream.iter().filter(|it| it.is_blocked && it.bytes < usage.small_bytes());
     let small_topics = SMALL_TOPICS_MAX.max(small.count() as u64);
+
     StreamSet::matching(streams.len(), |stream| {
         let load = &by_stream[usize::from(stream.0)];
         if load.bytes < usage.small_bytes() * SMALL_TOPICS_MAX / small_topics {
@@ -340,12 +351,15 @@ fn refusing_admission(inventory: &Inventory, kept_out: StreamSet) -> Admission {
 /// those around an error, or those of a dead process, which may explain its crash.
 fn sheds_debug(inventory: &Inventory) -> bool {
     let Inventory { usage, loads, .. } = inventory;
+    if !usage.is_refusal_harmless || !usage.is_nearly_full() {
+        return false;
+    }
+
     let sum = |part: fn(&QueueLoad) -> u64| loads.queues.values().map(part).sum::<u64>();
-    usage.is_refusal_harmless
-        && usage.is_nearly_full()
-        // A spool with a small share of the quota always looks nearly full.
-        && sum(|load| load.bytes) >= usage.allowed_bytes / 2
-        && (usage.has_errors || sum(|load| load.adopted_bytes) > 0)
+    // A spool with a small share of the quota always looks nearly full.
+    let has_backlog = sum(|load| load.bytes) >= usage.allowed_bytes / 2;
+    let has_better_records = usage.has_errors || sum(|load| load.adopted_bytes) > 0;
+    has_backlog && has_better_records
 }
 
 fn eviction(inventory: &Inventory, occasion: Occasion) -> Eviction {
@@ -362,6 +376,7 @@ fn eviction(inventory: &Inventory, occasion: Occasion) -> Eviction {
             let limit = usage.quota_bytes.saturating_add(2 * usage.segment_bytes);
             let excess = (usage.own_bytes + usage.other_bytes).saturating_sub(limit);
             let bytes = excess.min(usage.own_bytes.saturating_sub(2 * FIRST_SEGMENT_BYTES));
+
             let victims = victims(loads, |load| load.adopted_bytes > 0 && !loads.flows(load));
             if bytes == 0 || victims.is_empty() {
                 return Eviction::None;
