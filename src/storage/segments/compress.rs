@@ -41,20 +41,24 @@ pub(crate) fn compress(path: &Path, mut go_on: impl FnMut() -> bool) -> io::Resu
     if reader.is_compressed() || original.len() == 0 {
         return Ok(Outcome::Compressed);
     }
+
     // An open file keeps its blocks after retention has deleted it, so that must end the attempt.
     let mut go_on = || go_on() && is_at(path, &original);
     if !go_on() {
         return Ok(Outcome::Abandoned);
     }
+
     let dir = path.parent().unwrap_or(path);
     let temporary = dir.join(layout::COMPRESSING_FILE);
     file::remove_if_exists(&temporary)?;
     let mut out = open_private(&temporary, OpenOptions::new().write(true).create_new(true))?;
+
     let replace = || {
         let outcome = write_blocks(reader, Original::of(&original), &mut out, &mut go_on)?;
         if outcome != Outcome::Compressed {
             return Ok(outcome);
         }
+
         out.set_modified(original.modified()?)?;
         out.sync_all()?;
         // Recovery removes the temporary file, and another receiver may then create one.
@@ -64,6 +68,7 @@ pub(crate) fn compress(path: &Path, mut go_on: impl FnMut() -> bool) -> io::Resu
         fs::rename(&temporary, path)?;
         Ok(Outcome::Compressed)
     };
+
     let outcome = replace();
     file::remove_if_exists(&temporary)?;
     outcome
@@ -87,6 +92,7 @@ fn write_blocks(
         if batches.is_empty() {
             return Ok(Outcome::Compressed);
         }
+
         let block = Block::encode(&batches, original, &mut compressor)?;
         if !go_on() {
             return Ok(Outcome::Abandoned);

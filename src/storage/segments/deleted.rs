@@ -59,6 +59,7 @@ impl Deleted {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Self::default()),
             file => file?,
         };
+
         let mut text = String::new();
         file.take(FILE_BYTES_MAX as u64).read_to_string(&mut text)?;
         Ok(Self::parse(&text))
@@ -107,6 +108,7 @@ impl Deleted {
         let fresh = dir.join(NEW_FILE_NAME);
         let options = &mut OpenOptions::new();
         let file = open_private(&fresh, options.write(true).create(true).truncate(true))?;
+
         let mut out = BufWriter::new(&file);
         if let Some(before_ms) = self.before_ms {
             writeln!(out, "{TIME_PREFIX}{before_ms}")?;
@@ -121,6 +123,7 @@ impl Deleted {
             }
             writeln!(out)?;
         }
+
         out.flush()?;
         file.sync_all()?;
         fs::rename(&fresh, Self::path(dir))?;

@@ -60,8 +60,11 @@ impl EndFiles {
         visit: &mut dyn FnMut(End),
     ) -> io::Result<Option<i64>> {
         let mut newest_ms = None;
-        for number in self.numbers()?.into_iter().take_while(|it| it.cast_signed() <= *times.end())
-        {
+        for number in self.numbers()? {
+            // A file's number is the time of its creation.
+            if number.cast_signed() > *times.end() {
+                break;
+            }
             let Some(written_ms) = self.written_ms(number)?.filter(|it| it >= times.start()) else {
                 continue;
             };
@@ -132,6 +135,7 @@ impl EndFiles {
         if !self.0.is_dir() {
             return Ok(numbers);
         }
+
         for entry in fs::read_dir(&self.0)? {
             let entry = entry?;
             let number = entry.file_name().to_str().and_then(|name| name.parse().ok());
@@ -206,10 +210,12 @@ impl EndWriter {
         let path = self.files.path(active.number);
         let mut file = open_private(&path, OpenOptions::new().append(true).create(true))?;
         let active = self.active.insert(active);
+
         let text = end.to_string();
         if active.texts.contains(&text) {
             return Ok(());
         }
+
         let stamped = End { received_ms: Some(now_ms.cast_signed()), ..end.clone() };
         let line = format!("{}{stamped}\n", if active.is_torn { "\n" } else { "" });
         active.is_torn = true;
@@ -217,6 +223,7 @@ impl EndWriter {
         active.is_torn = false;
         active.bytes += line.len() as u64;
         active.texts.insert(text);
+
         if self.unsynced.last() != Some(&active.number) {
             self.unsynced.drain(..self.unsynced.len().saturating_sub(UNSYNCED_MAX));
             self.unsynced.push(active.number);
@@ -232,6 +239,7 @@ impl EndWriter {
         for number in numbers.iter().rev().skip(files_max - 1) {
             file::remove_if_exists(&self.files.path(*number))?;
         }
+
         let number = numbers.last().map_or(now_ms, |last| now_ms.max(last.saturating_add(1)));
         Ok(ActiveFile { number, ..ActiveFile::default() })
     }
@@ -244,11 +252,13 @@ impl EndWriter {
         if !self.needs_sync() {
             return Ok(());
         }
+
         for number in std::mem::take(&mut self.unsynced) {
             if let Some(file) = layout::unless_deleted(File::open(self.files.path(number)))? {
                 file.sync_data()?;
             }
         }
+
         file::sync_directory(self.files.dir())?;
         self.files.dir().parent().map_or(Ok(()), file::sync_directory)
     }

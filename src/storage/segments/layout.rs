@@ -163,6 +163,7 @@ pub(crate) fn live_segments(partition_dir: &Path) -> std::io::Result<Vec<Segment
     let list = || unless_deleted(segments(partition_dir)).map(Option::unwrap_or_default);
     let first = list()?;
     let Some(last) = first.last().map(|last| last.base_offset) else { return Ok(first) };
+
     let mut found = list()?;
     found.retain(|segment| segment.base_offset <= last);
     if found != first {

@@ -73,16 +73,20 @@ impl PlainReader {
         if left == 0 {
             return Ok(None);
         }
+
         let batch_bytes = self.read_batch(left)?;
         if let Some(header) = batch_bytes.and_then(|_| self.good_header()) {
             return Ok(Some(self.take_batch(header)));
         }
+
+        // The length field may be intact, which saves a search.
         let next = match batch_bytes {
             Some(bytes) if bytes < left && self.is_good_at(position + bytes)? => {
                 Some(position + bytes)
             }
             Some(_) | None => self.search(position + 1)?,
         };
+
         // A receiver may have finished this batch meanwhile, or truncated it at a restart and
         // written others. It writes in order, so if the search found a later batch, this position
         // has its final contents by now. Read it again before reporting damage.
@@ -92,6 +96,7 @@ impl PlainReader {
         if let Some(header) = batch_bytes.and_then(|_| self.good_header()) {
             return Ok(Some(self.take_batch(header)));
         }
+
         self.go(next.unwrap_or(self.file_bytes))?;
         Ok(Some(match next {
             Some(next) => Found::Damaged { position, bytes: next - position },
@@ -142,6 +147,7 @@ impl PlainReader {
             let piece_bytes = (self.file_bytes - start).min(SEARCH_PIECE_BYTES);
             (&mut self.file).take(piece_bytes).read_to_end(&mut piece)?;
             let count = (piece.len() + 1).saturating_sub(HEADER_BYTES);
+
             for (at, head) in (start..).zip(piece.windows(HEADER_BYTES)) {
                 let Some(bytes) = self.candidate_bytes(head, self.file_bytes - at) else {
                     continue;
@@ -152,6 +158,7 @@ impl PlainReader {
                     return Ok(Some(at));
                 }
             }
+
             if count == 0 {
                 // The file shrank meanwhile.
                 break;
@@ -179,9 +186,11 @@ impl PlainReader {
         if left < HEADER_BYTES as u64 {
             return Ok(None);
         }
+
         self.buffer.clear();
         (&mut self.file).take(HEADER_BYTES as u64).read_to_end(&mut self.buffer)?;
         let Some(batch_bytes) = plausible_bytes(&self.buffer, left) else { return Ok(None) };
+
         let body_bytes = batch_bytes - self.buffer.len() as u64;
         self.buffer.reserve(body_bytes as usize);
         (&mut self.file).take(body_bytes).read_to_end(&mut self.buffer)?;

@@ -137,6 +137,7 @@ impl SegmentReader {
             Form::Plain(reader) => reader,
             Form::Compressed(reader) => return reader.next_piece(),
         };
+
         Ok(match reader.next_found()? {
             Some(Found::Batch(StoredBatch { position, header, .. })) => {
                 Some(Piece::Batch { position, header, bytes: reader.take_bytes() })

@@ -4,7 +4,7 @@
 //! write or sync leaves the end of the file unknown, so after an error the caller must
 //! [`abandon`](Segment::abandon) the segment and never write to it again.
 
-use std::fs::{File, Metadata, OpenOptions, Permissions};
+use std::fs::{File, OpenOptions, Permissions};
 use std::io;
 use std::io::{IoSlice, Seek, SeekFrom, Write};
 use std::ops::Range;
@@ -74,6 +74,7 @@ impl Segment {
             // Readers would not find the batch, so it must not be acknowledged.
             return Err(io::Error::other(RENAMED_OR_DELETED));
         }
+
         self.bytes += (HEADER_BYTES + body.len()) as u64;
         let from = self.unsynced.as_ref().map_or(records.start, |unsynced| unsynced.start);
         self.unsynced = Some(from..records.end);
@@ -87,12 +88,14 @@ impl Segment {
         if time_ms <= self.covered_until_ms {
             return;
         }
+
         let Ok(metadata) = self.open().and_then(File::metadata) else { return };
         let seconds = metadata.mtime().saturating_add(CLOCK_SKEW_MAX.as_secs().cast_signed());
         self.covered_until_ms = seconds.saturating_mul(1000);
         if time_ms <= self.covered_until_ms {
             return;
         }
+
         // The batch is stored, so a failure must not reject it. The next such batch tries again.
         let options = &mut OpenOptions::new();
         if open_private(&layout::ahead_path(&self.path), options.write(true).create(true)).is_ok() {
@@ -164,10 +167,10 @@ impl Segment {
 
     /// Returns whether the open file is still at its path, that is, not renamed or deleted.
     pub(crate) fn is_in_place(&self) -> bool {
-        let identity = |file: Metadata| (file.dev(), file.ino());
-        let ours =
-            self.file.as_ref().and_then(|file| file.get().ok()?.metadata().ok()).map(identity);
-        ours.is_some() && ours == std::fs::symlink_metadata(&self.path).ok().map(identity)
+        let Some(Ok(file)) = self.file.as_ref().map(Descriptor::get) else { return false };
+        let Ok(ours) = file.metadata() else { return false };
+        let Ok(found) = std::fs::symlink_metadata(&self.path) else { return false };
+        ours.dev() == found.dev() && ours.ino() == found.ino()
     }
 
     fn open(&mut self) -> io::Result<&File> {

@@ -51,6 +51,7 @@ impl UptimeWriter {
     pub(crate) fn write(&mut self, now_ms: i64) -> io::Result<()> {
         let options = &mut OpenOptions::new();
         let mut file = open_private(&self.dir.join(FILE_NAME), options.write(true).create(true))?;
+
         let continues = |line: &Line| (0..=PAUSE_MS_MAX).contains(&(now_ms - line.times.end));
         let mut line = match self.line.take().filter(continues) {
             Some(line) => line,
@@ -61,10 +62,13 @@ impl UptimeWriter {
                     file.write_all(kept.as_bytes())?;
                     file.set_len(kept.len() as u64)?;
                 }
+
+                // An incomplete last line is overwritten.
                 let position = file.metadata()?.len() / LINE_BYTES * LINE_BYTES;
                 Line { position, times: now_ms..now_ms }
             }
         };
+
         line.times.end = now_ms;
         file.write_all_at(text(&line.times).as_bytes(), line.position)?;
         self.line = Some(line);
@@ -83,6 +87,7 @@ pub(crate) fn read(receiver_dir: &Path) -> io::Result<Vec<Range<i64>>> {
     if let Some(file) = layout::unless_deleted(opened)? {
         file.take(LINES_MAX as u64 * LINE_BYTES).read_to_end(&mut bytes)?;
     }
+
     let parse = |line: &[u8]| {
         let (from, until) = str::from_utf8(line).ok()?.strip_suffix('\n')?.split_once(' ')?;
         Some(from.parse().ok()?..until.parse().ok()?)

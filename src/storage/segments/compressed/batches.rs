@@ -12,7 +12,11 @@
 //!  5  first timestamp - previous one   11  CRC of the original, or 0
 //! ```
 //!
-//! Differences wrap, and refer to 0 where the block has no previous value.
+//! Differences wrap, and refer to 0 where the block has no previous value. The CRC is 0 if one
+//! `logdrive.id` covers the batch.
+//!
+//! A block has up to [`BATCHES_MAX`] batches, or about [`BODIES_BYTES`] of records. A body is
+//! uncompressed, unless it is invalid or would exceed [`RECORDS_BYTES_MAX`].
 
 use std::collections::HashMap;
 use std::ops::Range;
@@ -90,6 +94,7 @@ impl Previous {
             partition_leader_epoch: row[10].try_into().ok()?,
             crc: row[11].try_into().ok()?,
         };
+
         header.check().ok()?;
         Some((header, row[1].try_into().ok()?))
     }
@@ -128,12 +133,14 @@ impl BatchesBuilder {
                 header.crc = 0;
             }
         }
+
         let row = self.previous.encode(&header, body.len());
         for (column, number) in self.columns.iter_mut().zip(row) {
             varint::append(column, varint::zigzag(number));
         }
         self.bodies.extend_from_slice(body);
         self.previous.advance(&header);
+
         if self.is_empty() {
             self.positions.start = batch.position;
         }
@@ -198,12 +205,14 @@ impl Batches {
         if count > BATCHES_MAX {
             return None;
         }
+
         let mut rows = vec![[0; COLUMNS]; count];
         for column in 0..COLUMNS {
             for row in &mut rows {
                 row[column] = varint::read_i64(&mut rest).ok()?;
             }
         }
+
         let mut previous = Previous::default();
         let mut entries = Vec::with_capacity(count);
         let mut position = positions.start;
@@ -215,6 +224,7 @@ impl Batches {
             position += (HEADER_BYTES + header.body_bytes()) as u64;
             previous.advance(&header);
         }
+
         (rest.is_empty() && position == positions.end).then_some(Self { contents, entries })
     }
 

@@ -79,6 +79,7 @@ impl BlockHeader {
             self.latest_ms.cast_unsigned(),
         ];
         let halves = [self.frame_bytes, self.contents_bytes, self.frame_crc];
+
         let mut bytes = MAGIC.to_vec();
         bytes.extend_from_slice(words.map(u64::to_le_bytes).as_flattened());
         bytes.extend_from_slice(halves.map(u32::to_le_bytes).as_flattened());
@@ -95,6 +96,7 @@ impl BlockHeader {
         if !bytes.starts_with(&MAGIC) || half(76) != crc32c(&bytes[..76]) {
             return None;
         }
+
         let header = Self {
             original: Original { bytes: word(8), created_nanos: word(16) },
             positions: word(24)..word(32),
@@ -105,12 +107,13 @@ impl BlockHeader {
             contents_bytes: half(68),
             frame_crc: half(72),
         };
-        let is_plausible = !header.positions.is_empty()
+
+        let has_valid_positions = !header.positions.is_empty()
             && header.positions.end <= header.original.bytes
-            && i64::try_from(header.original.bytes).is_ok()
-            && header.frame_bytes as usize <= FRAME_BYTES_MAX
+            && i64::try_from(header.original.bytes).is_ok();
+        let has_valid_sizes = header.frame_bytes as usize <= FRAME_BYTES_MAX
             && header.contents_bytes as usize <= batches::CONTENTS_BYTES_MAX;
-        is_plausible.then_some(header)
+        (has_valid_positions && has_valid_sizes).then_some(header)
     }
 }
 
@@ -139,6 +142,7 @@ impl Block {
             contents_bytes: contents.len() as u32,
             frame_crc: crc32c(&frame),
         };
+
         Ok([header.encode(), frame].concat())
     }
 

@@ -6,15 +6,8 @@
 //!
 //! `block` defines a block's header, `batches` its contents, and `reader` reads them.
 //!
-//! A compressed segment is written to the file `compressing` in the partition's directory, synced,
-//! and renamed over the original, whose modification time it keeps. It is a sequence of blocks,
-//! each with up to 4,096 batches or about 1 MiB of records.
-//!
-//! A body is uncompressed, unless it is invalid or would exceed 4 MiB. Readers rebuild each batch
-//! with a new length and CRC. Positions and sizes, also in the output of `verify`, are those of the
-//! original. After damage, a reader searches for the next valid block.
-//!
-//! The column of CRCs has 0 if one `logdrive.id` covers the batch.
+//! Readers rebuild each batch with a new length and CRC. Positions and sizes, also in the output of
+//! `verify`, are those of the original. After damage, a reader searches for the next valid block.
 
 mod batches;
 mod block;

@@ -106,6 +106,7 @@ impl CompressedReader {
         if position >= self.end {
             return Ok(None);
         }
+
         let damage_end = match self.locate()? {
             Place::Block(location) => {
                 if !self.has_decompressed(position) {
@@ -115,11 +116,13 @@ impl CompressedReader {
             }
             Place::Gap(end) => end,
         };
+
         let mut batches = self.cached.iter().flat_map(|(_, it)| it.within(position..position + 1));
         let Some((_, header, body)) = batches.next() else {
             self.position = damage_end;
             return Ok(Some(Found::Damaged { position, bytes: damage_end - position }));
         };
+
         rebuild(header, body, &mut self.buffer);
         let batch = StoredBatch { position, header: *header, body, bytes: &self.buffer };
         self.position = batch.end();
@@ -130,6 +133,7 @@ impl CompressedReader {
         if self.position >= self.end {
             return Ok(None);
         }
+
         let piece = match self.locate()? {
             Place::Block(location) => {
                 let block = self.read_block(&location)?;
@@ -141,6 +145,7 @@ impl CompressedReader {
             }
             Place::Gap(end) => Piece::Damaged(end),
         };
+
         self.position = piece.end();
         Ok(Some(piece))
     }
@@ -153,6 +158,7 @@ impl CompressedReader {
             if covered > self.position {
                 break;
             }
+
             let follows = |next: &BlockHeader| {
                 next.original == self.original && next.positions.start >= covered
             };
@@ -161,6 +167,7 @@ impl CompressedReader {
                 None => return Ok(Place::Gap(self.original.bytes)),
             }
         }
+
         let index = self.blocks.partition_point(|it| it.header.positions.end <= self.position);
         let block = &self.blocks[index];
         if block.header.positions.start > self.position {
@@ -207,6 +214,7 @@ fn rebuild(header: &Header, body: &[u8], out: &mut Vec<u8>) {
         producer_epoch,
         base_sequence,
     );
+
     out.clear();
     out.extend_from_slice(&bytes);
     out.extend_from_slice(body);
@@ -225,6 +233,7 @@ fn find_block(
         if piece.len() < BLOCK_HEADER_BYTES {
             break;
         }
+
         for bytes in piece.windows(BLOCK_HEADER_BYTES) {
             if let Some(header) = BlockHeader::decode(bytes).filter(&is_next) {
                 let frame_at = offsets.start + BLOCK_HEADER_BYTES as u64;
