@@ -25,7 +25,9 @@ pub(crate) struct DeadRings {
 impl DeadRings {
     /// Opens the arena at `path` for the slot of `instance`. Returns `None` if it is unreadable.
     pub(crate) fn open(path: &Path, instance: InstanceId) -> Option<Self> {
-        let arena = Arc::new(Arena::open(Mapping::open_of_any_user(path).ok()?, &OPTIONS).ok()?);
+        let mapping = Mapping::open_of_any_user(path).ok()?;
+        let arena = Arc::new(Arena::open(mapping, &OPTIONS).ok()?);
+
         let mut infos = arena.destination_infos().iter();
         let destination = infos.position(|it| it.instance == instance).unwrap_or(0);
         let consumer = Consumer::adopt_for(arena.clone(), destination, &[]);
@@ -63,6 +65,7 @@ pub(crate) fn unresolved_records(
     if arena.destination_infos().get(destination)?.instance != instance {
         return None;
     }
+
     let progress = arena.progress(destination);
     let (resolved, _doubtful) = progress.resolved_watermark();
     Some(resolved..progress.next_record())

@@ -81,6 +81,7 @@ pub fn read(dir: &Path, instance: InstanceId) -> Result<SpoolView, SourceError> 
     for path in segment_paths(dir)? {
         reader.add(path, instance, &mut |_| {});
     }
+
     let quarantine = fs::read_dir(dir.join(spool::QUARANTINE_DIR));
     reader.view.quarantined = quarantine.map_or(0, |entries| entries.count() as u64);
     reader.view.bound = reader.bound.into_values().collect();
@@ -104,6 +105,7 @@ pub(crate) fn count(dir: &Path, instance: InstanceId, budget_bytes: &mut u64) ->
     {
         reader.add(path, instance, &mut |_| {});
     }
+
     *budget_bytes = budget_bytes.saturating_sub(reader.view.segment_bytes);
     let is_exact = paths.len() == 0 && reader.view.problems.is_empty();
     Count { records: reader.view.records, is_exact }
@@ -133,6 +135,7 @@ pub(crate) fn for_each_batch<E>(
 ) -> Result<bool, E> {
     let Ok(paths) = segment_paths(dir) else { return Ok(!dir.exists()) };
     let mut reader = Reader::new(dir, instance);
+
     for path in paths {
         let mut visited = Ok(());
         reader.add(path, instance, &mut |stored| {
@@ -157,6 +160,7 @@ pub(crate) fn lacks_segments(dir: &Path, end: u64) -> bool {
     if !paths.is_empty() {
         return false;
     }
+
     // The ledger is stored before a segment is removed, so it is read after the listing.
     let path = dir.join(ledger::LEDGER_FILE);
     let file = file::open_private(&path, fs::OpenOptions::new().read(true));
@@ -209,10 +213,17 @@ impl Reader {
 
     fn read_ledger(&mut self, path: &Path, instance: InstanceId) -> io::Result<()> {
         let file = file::open_private(path, fs::OpenOptions::new().read(true))?;
-        if let Some((_, ledger)) = ledger::read(&file)?.filter(|it| it.1.instance == instance) {
-            self.obsolete_through = ledger.released_through;
-            let saved = SendLog::read(&file)?.1.into_iter().filter(|it| it.1.outcome.is_none());
-            self.saved = saved.map(|(_, batch)| (batch.records[0].start, batch)).collect();
+        let Some((_, ledger)) = ledger::read(&file)? else { return Ok(()) };
+        if ledger.instance != instance {
+            return Ok(());
+        }
+        self.obsolete_through = ledger.released_through;
+
+        let (_, saved) = SendLog::read(&file)?;
+        for (_, batch) in saved {
+            if batch.outcome.is_none() {
+                self.saved.insert(batch.records[0].start, batch);
+            }
         }
         Ok(())
     }
@@ -242,9 +253,11 @@ impl Reader {
         if *segments.start() <= self.obsolete_through {
             return;
         }
+
         if segments.end() > segments.start() {
             self.obsolete_through = *segments.end();
         }
+
         let damaged = contents.visit(|stored| {
             self.add_batch(&stored);
             visit(&stored);
@@ -260,15 +273,18 @@ impl Reader {
         view.batches += 1;
         view.records += stored.outcomes.unresolved_count();
         view.bytes += u64::from(stored.header.frame_bytes);
+
         let sealed = Header::decode(stored.batch_header);
         let time = sealed.map_or(stored.header.max_timestamp, |sealed| sealed.base_timestamp);
         view.oldest_ms = Some(view.oldest_ms.map_or(time, |oldest| oldest.min(time)));
+
         let records = stored.outcomes.records();
         let saved = backport::extract_if(&mut self.saved, records.clone(), |_, _| true);
         for (_, batch) in saved {
             self.add_bound(stored.topic, &batch);
             self.saved_frames.extend(batch.records.iter().map(|it| it.start));
         }
+
         // Earlier releases saved Kafka sequence numbers in the frame. Recovery copies them to the
         // send log, so use the frame's copy only if the send log has none.
         let is_progress = |it: &spool::SendState| {
@@ -289,6 +305,7 @@ impl Reader {
         let SavedBatch { partition, producer_id, epoch, base_sequence, .. } = *batch;
         let records = i32::try_from(batch.record_count()).unwrap_or(i32::MAX);
         let last_sequence = base_sequence.saturating_add(records - 1);
+
         let key = (topic.to_owned(), partition, producer_id, epoch);
         let bound = self.bound.entry(key).or_insert_with(|| Bound {
             topic: topic.to_owned(),
@@ -299,6 +316,7 @@ impl Reader {
             last_sequence,
             batches: 0,
         });
+
         bound.first_sequence = bound.first_sequence.min(base_sequence);
         bound.last_sequence = bound.last_sequence.max(last_sequence);
         bound.batches += 1;

@@ -75,6 +75,7 @@ pub(crate) fn read<'a>(
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
         Err(error) => return Err(error.into()),
     };
+
     let metadata = file.metadata()?;
     if !metadata.is_file() {
         return Err(Problem::NotAFile);
@@ -83,6 +84,7 @@ pub(crate) fn read<'a>(
     if !(DATA_START as u64..=SEGMENT_BYTES_MAX).contains(&file_bytes) {
         return Err(Problem::Length(file_bytes));
     }
+
     for _ in 0..READS_MAX {
         if !copy(&file, file_bytes, scratch)? {
             continue;
@@ -98,10 +100,12 @@ pub(crate) fn read<'a>(
 fn copy(file: &File, file_bytes: u64, scratch: &mut Vec<u8>) -> io::Result<bool> {
     let mut head = [0; SEGMENT_HEADER_BYTES];
     file.read_exact_at(&mut head, 0)?;
+
     scratch.clear();
     let mut rest = file;
     io::Seek::rewind(&mut rest)?;
     rest.take(file_bytes).read_to_end(scratch)?;
+
     let mut head_now = [0; SEGMENT_HEADER_BYTES];
     file.read_exact_at(&mut head_now, 0)?;
     Ok(head == head_now && scratch.len() as u64 == file_bytes)
@@ -142,11 +146,9 @@ impl<'a> Contents<'a> {
     /// Calls `visit` with each pending batch, and returns the number of unreadable bytes.
     pub(crate) fn visit(&self, mut visit: impl FnMut(Stored<'a>)) -> u64 {
         let Self { address, bytes } = self;
-        let sections = Sections::of(
-            *bytes,
-            address,
-            format::committed_bytes(format::u64_at(bytes, COMMITTED)),
-        );
+        let committed = format::committed_bytes(format::u64_at(bytes, COMMITTED));
+        let sections = Sections::of(*bytes, address, committed);
+
         let mut damaged = 0;
         for section in sections.ranges {
             let mut offset = section.start;
@@ -161,6 +163,7 @@ impl<'a> Contents<'a> {
                 }
                 offset = found.end().min(section.end);
             }
+
             // If the committed length in the header is invalid, the section spans the whole file,
             // and its unused tail is not damage.
             if sections.committed_fits {
@@ -175,17 +178,23 @@ impl<'a> Contents<'a> {
         if format::state_number(format::u64_at(frame, FRAME_STATE)) != STATE_STORED {
             return None;
         }
+
         let words = FRAME_SEND_STATES.map(|start| {
             let slot = &frame[start..start + SEND_STATE_BYTES];
             std::array::from_fn(|index| format::u64_at(slot, 8 * index))
         });
         let send_state =
             scan::newest_send_state(&self.address, offset, &words).map(|it| it.send_state);
+
         let records = header.first_record..header.first_record + u64::from(header.record_count);
         let outcomes = match header.table_bytes() {
             0 => Outcomes::from_part(records, send_state.unwrap_or_default().part),
             bytes => Outcomes::from_table(records, &frame[frame.len() - bytes..]),
         };
+        if outcomes.unresolved_count() == 0 {
+            return None;
+        }
+
         let batch_header = header.batch_header_start();
         Some(Stored {
             header,
@@ -193,7 +202,7 @@ impl<'a> Contents<'a> {
             batch_header: &frame[batch_header..batch_header + BATCH_HEADER_BYTES],
             body: frame.get(header.body_start()..header.body_end())?,
             send_state,
-            outcomes: Some(outcomes).filter(|it| it.unresolved_count() > 0)?,
+            outcomes,
         })
     }
 }
