@@ -144,14 +144,33 @@ impl Adoption {
             self.advance();
             return true;
         }
+
         self.shared.mailbox.adoption.set_adopter();
         if self.with_arena.is_empty() {
             self.list_if_due();
         }
+
         if let Some(candidate) = self.with_arena.pop() {
             self.begin(candidate);
             return true;
         }
+
+        self.queue_recalled();
+        let has_room = self.has_room();
+        self.set_wants_slot(!has_room && !self.waiting.is_empty());
+        if has_room && let Some(candidate) = self.waiting.pop_front() {
+            self.begin(candidate);
+            return true;
+        }
+
+        if self.waiting.is_empty() {
+            self.on_all_handed_over();
+        }
+        false
+    }
+
+    /// Queues the parked spools that the sender needs again, ahead of the other orphans.
+    fn queue_recalled(&mut self) {
         let recalled = mem::take(&mut self.shared.mailbox.adoption.parking().recalled);
         for instance in recalled {
             let is_there = |location: &Location| location.spool_dir(instance).is_dir();
@@ -159,29 +178,32 @@ impl Adoption {
             let location = found.unwrap_or_else(|| self.slot_dirs.location());
             self.waiting.insert(self.recalled_waiting(), Candidate::new(location, instance));
         }
-        let has_room = self.has_room();
-        let wants_slot = !has_room && !self.waiting.is_empty();
-        if !mem::replace(&mut self.shared.mailbox.adoption.parking().wants_slot, wants_slot)
-            && wants_slot
-        {
+    }
+
+    /// Asks the sender to park a spool, or withdraws that request.
+    fn set_wants_slot(&self, wants_slot: bool) {
+        let adoption = &self.shared.mailbox.adoption;
+        let wanted_slot = mem::replace(&mut adoption.parking().wants_slot, wants_slot);
+        if wants_slot && !wanted_slot {
             self.shared.sender.wake();
         }
-        if has_room && let Some(candidate) = self.waiting.pop_front() {
-            self.begin(candidate);
-            return true;
+    }
+
+    /// Tells the sender that no orphan of the latest scan is left to adopt.
+    fn on_all_handed_over(&self) {
+        let adoption = &self.shared.mailbox.adoption;
+        let was_adopting_several = adoption.set_adopting_several(false);
+        if was_adopting_several {
+            self.shared.sender.wake();
         }
-        if self.waiting.is_empty() {
-            if self.shared.mailbox.adoption.set_adopting_several(false) {
-                self.shared.sender.wake();
-            }
-            self.shared.mailbox.adoption.finish_scans(self.scans);
-            let phase =
-                if self.successors_due.is_some() { Phase::HasPredecessors } else { Phase::Done };
-            if self.shared.mailbox.adoption.advance_to(phase) {
-                self.shared.sender.wake();
-            }
+
+        adoption.finish_scans(self.scans);
+
+        let awaits_successors = self.successors_due.is_some();
+        let phase = if awaits_successors { Phase::HasPredecessors } else { Phase::Done };
+        if adoption.advance_to(phase) {
+            self.shared.sender.wake();
         }
-        false
     }
 
     /// Returns the time between two scans.
@@ -215,27 +237,34 @@ impl Adoption {
         let now = self.shared.clock.moment();
         let interval = self.interval();
         let scans = self.shared.mailbox.adoption.scans_requested();
-        let is_requested = mem::replace(&mut self.scans, scans) != scans
-            || self.successors_due.is_some_and(|due| now >= due);
+        let has_new_request = mem::replace(&mut self.scans, scans) != scans;
+        let is_requested = has_new_request || self.successors_due.is_some_and(|due| now >= due);
         if !is_requested && self.listed_at.is_some_and(|at| now.since(at) < interval) {
             return;
         }
+
         // The first scan is never skipped, so that the statistics include all orphans.
         let is_first = self.listed_at.replace(now).is_none();
         let is_extra = is_first || is_requested;
         if !self.scan_throttle.should_scan() && !is_extra {
             return;
         }
+
         let has_new_others = self.list(now, is_requested);
-        if let Some(warnings) = self.warnings.as_ref().filter(|_| has_new_others && !is_first) {
+        if has_new_others
+            && !is_first
+            && let Some(warnings) = &self.warnings
+        {
             let settings = &self.shared.settings;
             let former_roots = survey::former_roots(settings);
             warnings.extend(survey::new_warnings(settings, &former_roots, &Scan::default()));
         }
+
         // The order of orphans is known only once they are open.
         if !is_first && self.with_arena.len() + self.waiting.len() - self.recalled_waiting() > 1 {
             self.shared.mailbox.adoption.set_adopting_several(true);
         }
+
         // Other processes may skip their scan only if this scan found nothing. A process that has
         // found work, has just started or is exiting may be gone before it finishes.
         let has_work = !self.with_arena.is_empty() || !self.waiting.is_empty();
@@ -252,11 +281,13 @@ impl Adoption {
         let orphans = inventory.orphans();
         let is_there = |instance: &InstanceId| orphans.iter().any(|it| it.instance == *instance);
         self.postponed.retain(|instance, at| is_there(instance) && now.since(*at) < RETRY_AFTER);
+
         let parked = self.shared.mailbox.adoption.parking().parked.clone();
         let skipped = Vec::from_iter(self.postponed.keys().chain(parked.iter()).copied());
         let takes_all = is_urgent || self.shared.settings.client.is_command || orphans.is_empty();
         let worker = if takes_all { None } else { self.slot_dirs.worker(self.shared.instance) };
         let order = order::of(&inventory, &skipped, worker);
+
         self.with_arena = order.with_arena;
         // Recalled spools keep their place in the queue.
         self.waiting.retain(|candidate| parked.contains(&candidate.instance));
@@ -294,6 +325,7 @@ impl Adoption {
         let Some(slot) = self.slot_dirs.adopt(&candidate.location, candidate.instance) else {
             return self.give_up(candidate.instance);
         };
+
         let rings_to = self.slot_dirs.for_rings_at(&candidate.location, candidate.moves_rings);
         let clock = &self.shared.clock;
         match caught(|| {
@@ -335,14 +367,18 @@ impl Adoption {
                 let is_damaged = adopting.has_damaged_rings();
                 let unreported = adopting.unreported_refusals();
                 self.shared.mailbox.losses().journal.absorb(&adopting.take_journal());
-                caught(|| adopting.finish()).inspect(|_finished| {
+
+                let finished = caught(|| adopting.finish());
+                if finished.is_ok() {
                     counters.adopted_refused.add(refused);
                     counters.adopted_unreported.add(unreported);
                     counters.spool_damages.add(u64::from(is_damaged));
-                })
+                }
+                finished
             }
             Err(failure) => Err(failure),
         };
+
         match finished {
             // Unknown files may keep the directory in place, so it is not reopened at every scan.
             Ok(None) => self.postpone(candidate.instance),

@@ -55,6 +55,7 @@ impl Crash {
         if !is_last {
             return;
         }
+
         // A process that died before its batcher ran has left no time, so use the current one.
         let ticks = if self.ticks == 0 { calibration.ticks } else { self.ticks };
         let time = UtcMillis((calibration.wall_nanos_of(ticks) / 1_000_000).cast_signed());
@@ -63,6 +64,7 @@ impl Crash {
         let (severity, end) = describe(self.cause);
         let body =
             format!("logdrive: process {pid} (instance {instance}) {end}; it last ran at {time}");
+
         slice.push(&Record {
             severity,
             stream: StreamId(0),

@@ -37,6 +37,7 @@ pub(crate) fn drop_records(
     let inventory = slot_dirs.scan();
     slots::make_slots_of_lost_rings(&inventory);
     slots::remove_unfinished(&inventory);
+
     let mut dropped = Dropped::default();
     let mut next = Some(found.instance);
     while let Some(instance) = next {
@@ -47,8 +48,10 @@ pub(crate) fn drop_records(
         if adopting.has_unreadable_rings() {
             return Err(unreadable());
         }
+
         next = adopting.rings_moved_to();
         while adopting.commit_next()? {}
+
         let mut journal = adopting.take_journal();
         if let Some(mut spool) = adopting.finish()? {
             dropped.records += drop_pending(&mut spool, &mut journal);
@@ -67,6 +70,7 @@ fn drop_pending(spool: &mut SpoolHandle, journal: &mut Journal) -> u64 {
     while spool.reader.index() {}
     let (found, _damages) = spool.take_losses();
     journal.add_recovered(found, &spool.lost_totals());
+
     let instance = spool.slot.instance();
     let all = 0..spool.reader.totals().records;
     let reason = DropReason::Discarded;

@@ -17,8 +17,7 @@
 //! that gets an orphan's lock recovers it: it trims the newest segment, commits the remaining ring
 //! records and removes the arena. It then sends the records under their original identities and
 //! removes the slot. This work is interleaved with the process's own batching, and a failure is
-//! retried after a minute. Since no process of a crash loop may live long enough for that, opening
-//! a client also recovers two orphans if more than eight wait, and up to 64 if space is short.
+//! retried later.
 //!
 //! A slot stores its writer's format, attributes and layout, and the arena its `redact` option.
 //! Recovered records are encoded with those, so a rollback does not relabel them. HTTP outputs
@@ -37,9 +36,8 @@
 //! whose server it has taken over, unless their run had that server in another destination too.
 //!
 //! Before adoption begins, a survey warns of the orphans that no destination and no running process
-//! will adopt. It reads up to 32 MiB to count their records. It also warns of slots that have lost
-//! an arena whose rings were neither closed nor recovered. A process gives each warning once, and
-//! forked processes share one an hour.
+//! will adopt. It also warns of slots that have lost an arena whose rings were neither closed nor
+//! recovered. A process gives each warning once, and forked processes share theirs.
 //!
 //! A backlog follows its server, also if a destination is renamed or the main URL becomes an
 //! additional one. Without a `name`, a slot notes its program, and another program neither adopts

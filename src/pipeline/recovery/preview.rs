@@ -31,12 +31,14 @@ pub(crate) fn for_each_batch(
     else {
         return Ok(false);
     };
+
     let info = &arena.destination_infos()[destination];
     let own = Config::from_url(URL)?.settings()?;
     let settings = orphan::settings_of_writer(slot.notes.settings.as_deref(), info, &own);
     let mut encoder = Encoder::new(Arc::new(settings), prepare::topic_metadata(&own), None)?
         .for_orphan(arena.sites().snapshot(), &info.origin);
     let topics = orphan::topics(&arena, destination);
+
     let mut ticket = Ticket {
         instance: slot.instance,
         number: 0,
@@ -44,6 +46,7 @@ pub(crate) fn for_each_batch(
         calibration: arena.time_anchor().unwrap_or_else(|| Clock::start().calibrate()),
         compresses: false,
     };
+
     let mut is_whole = true;
     let mut has_more = true;
     while has_more {
@@ -53,6 +56,7 @@ pub(crate) fn for_each_batch(
         if slice.records() == 0 {
             continue;
         }
+
         let group = encoder.encode(&slice, ticket)?;
         for ((sealed, body), (stream, numbers)) in group.bodies().zip(group.numbers()) {
             let topic = topics.get(usize::from(stream.0)).map_or("", String::as_str);

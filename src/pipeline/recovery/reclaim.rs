@@ -63,6 +63,7 @@ const SLOT_OVERHEAD_BYTES: u64 = 16 << 10;
 /// It commits their ring records and removes their arenas. Under `spool.full=drop_oldest`, it
 /// evicts the oldest records that exceed the quota. It also merges orphans that have no records
 /// left. `scan` is replaced if any orphan was opened.
+// Not inlined, to keep the stack of an opening client small.
 #[inline(never)]
 pub(in crate::pipeline) fn run(
     slot_dirs: &SlotDirs,
@@ -74,12 +75,14 @@ pub(in crate::pipeline) fn run(
     let options = OnceCell::new();
     let mut reclaimer = Reclaimer { slot_dirs, scan, settings, clock, counters, options };
     reclaimer.recover_rings();
+
     let inventory = slot_dirs.inventory(reclaimer.scan);
     let orphans = inventory.reclaimable_without_arena();
     let mut orphans = Vec::from_iter(orphans.iter().map(|it| (it.instance, it.segment_bytes())));
     if orphans.is_empty() {
         return;
     }
+
     let is_filling = FileSystem::of(&slot_dirs.spool).is_ok_and(|system| {
         system.total_bytes > 0 && system.free_bytes < (system.total_bytes / 4).min(AMPLE_BYTES)
     });
@@ -134,17 +137,20 @@ impl Reclaimer<'_> {
     ) -> Option<T> {
         *self.scan = Scan::default();
         let slot = self.slot_dirs.adopt(place, instance)?;
+
         let options = self.options.get_or_init(|| {
             if self.settings.spool.sigbus_guard {
                 signal_handlers::install_guard();
             }
             Options::new(self.settings.clone(), prepare::spool_options(&slot, self.settings))
         });
+
         let work = || work(OpenOrphan::begin(slot, options, self.clock, self.slot_dirs, false)?);
         // Unwind safety: the slot and all state derived from it are dropped by the panic.
         catch_unwind(AssertUnwindSafe(work)).ok()?.ok()?
     }
 
+    // Not inlined, to keep the stack of an opening client small.
     #[inline(never)]
     fn recover_rings(&mut self) {
         let inventory = self.slot_dirs.inventory(self.scan);
@@ -152,6 +158,7 @@ impl Reclaimer<'_> {
         let counters = self.counters;
         let mut owed =
             with_arena.len().saturating_sub(ORPHANED_ARENAS_MAX).min(RECOVERED_PER_START);
+
         for orphan in with_arena.into_iter().take(ATTEMPTS_MAX) {
             if owed == 0 && !self.is_short_of_space() && !self.seem_to_fill_quota() {
                 return;
@@ -162,6 +169,7 @@ impl Reclaimer<'_> {
                 if adopting.has_damaged_rings() {
                     return Ok(None);
                 }
+
                 let refused = adopting.refused();
                 let unreported = adopting.unreported_refusals();
                 adopting.finish()?;
@@ -197,6 +205,7 @@ impl Reclaimer<'_> {
     ///
     /// `orphans` holds each orphan's ID and the bytes in its segments, oldest first. Those sizes
     /// are updated. `overhead_bytes` is added per orphan to account for its other files.
+    // Not inlined, to keep the stack of an opening client small.
     #[inline(never)]
     fn evict(&mut self, orphans: &mut [(InstanceId, u64)], overhead_bytes: u64) {
         let orphan_bytes = orphans.iter().map(|(_, bytes)| bytes + overhead_bytes).sum();
@@ -204,13 +213,16 @@ impl Reclaimer<'_> {
         let decision =
             space::decide(&Inventory { usage, ..Inventory::default() }, Occasion::Opening);
         let Eviction::ShrinkOrphans { bytes: mut excess } = decision.eviction else { return };
+
         let tolerated = usage.quota_bytes * (WORKERS_QUOTAS_MAX - 1);
         let mut shrunk = 0;
         for (instance, bytes) in orphans.iter_mut().filter(|it| it.1 > 0).take(ATTEMPTS_MAX) {
             // The oldest orphans may be far smaller than the one that each process leaves.
-            if excess == 0 || shrunk >= EVICTED_PER_START && excess <= tolerated {
+            let has_done_its_share = shrunk >= EVICTED_PER_START && excess <= tolerated;
+            if excess == 0 || has_done_its_share {
                 break;
             }
+
             self.shrink(*instance, excess);
             let left = spool::occupied_bytes(&self.slot_dirs.location().spool_dir(*instance));
             let freed = bytes.saturating_sub(left);
@@ -242,6 +254,7 @@ impl Reclaimer<'_> {
             if adopting.has_rings() {
                 return Ok(None);
             }
+
             let mut journal = adopting.take_journal();
             let Some(mut source) = adopting.finish()? else { return Ok(None) };
             while source.reader.index() {}
@@ -254,15 +267,18 @@ impl Reclaimer<'_> {
     /// Merges the orphans in `empty`, which have no segments left and only exist to report their
     /// losses. The journal of the first takes over those of the others, and its slot their ends.
     /// The others are then removed.
+    // Not inlined, to keep the stack of an opening client small.
     #[inline(never)]
     fn merge(&mut self, empty: Vec<InstanceId>) {
         if empty.len() < 2 {
             return;
         }
+
         let opened = empty.into_iter().take(ATTEMPTS_MAX).filter_map(|it| self.open_indexed(it));
         let mut drained = opened.filter(|(source, _)| source.reader.is_drained());
         let Some((mut survivor, mut journal)) = drained.next() else { return };
         let others = Vec::from_iter(drained.take(MERGED_PER_START));
+
         let mut ends = survivor.slot.ends().to_vec();
         for (source, other) in &others {
             journal.absorb(other);
@@ -270,10 +286,12 @@ impl Reclaimer<'_> {
                 end.add_to(&mut ends);
             }
         }
+
         survivor.slot.set_ends(ends);
         if orphan::save_journal(&survivor.slot, &journal, self.settings).is_err() {
             return;
         }
+
         for (source, _) in others {
             // If the orphan cannot be removed, its losses are reported twice, which is harmless.
             let _kept = source.remove_drained();

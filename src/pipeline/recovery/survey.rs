@@ -65,17 +65,20 @@ pub(in crate::pipeline) fn new_warnings(
     if !settings.client.warnings {
         return Vec::new();
     }
+
     run(settings, former_roots, scan, &mut |kind, slots| {
         let mut warned = WARNED.get_or_init(Mutex::default).lock();
         let key = (kind, slots[0].instance);
         if slots.iter().any(|slot| warned.contains(&(kind, slot.instance))) {
             return false;
         }
+
         if warned.len() == WARNED_MAX {
             warned.remove(0);
         }
         warned.push(key);
         drop(warned);
+
         let is_forked = fork::generation() > 1;
         !is_forked || slots::claim_warning(slots[0], kind.name(), FORKED_INTERVAL)
     })
@@ -102,6 +105,7 @@ pub(in crate::pipeline) fn left_behind_for_receivers(
 /// Decides whether a warning of this kind about these orphans is wanted. There is at least one.
 type IsWanted<'a> = &'a mut dyn FnMut(WarningKind, &[&FoundSlot]) -> bool;
 
+// Not inlined, to keep the stack of an opening client small.
 #[inline(never)]
 fn run(
     settings: &Settings,
@@ -139,6 +143,7 @@ impl<'a> Survey<'a> {
                 roots.push(root);
             }
         }
+
         let program = Program::of_client(settings);
         Self { settings, service, scan, program, roots, all: OnceCell::new() }
     }
@@ -165,6 +170,7 @@ impl<'a> Survey<'a> {
     fn warnings(&self, is_wanted: IsWanted<'_>) -> Vec<Warning> {
         let orphans = self.orphans();
         let mut warnings = Vec::new();
+
         let ours = orphans.iter().filter(|slot| !self.is_of_another_program(slot));
         let lost = Vec::from_iter(ours.filter(|slot| slot.has_lost_rings()));
         if let Some(message) = advice::lost_rings(&lost)
@@ -172,6 +178,7 @@ impl<'a> Survey<'a> {
         {
             warnings.push(Warning { kind: WarningKind::Dropped, count: 0, message });
         }
+
         let mut budget_bytes = COUNTED_BYTES_MAX;
         for backlog in self.backlogs(&orphans) {
             if warnings.len() < BACKLOGS_MAX && is_wanted(WarningKind::Undelivered, &backlog) {
@@ -234,6 +241,7 @@ impl<'a> Survey<'a> {
         if self.settings.spool.sigbus_guard {
             signal_handlers::install_guard();
         }
+
         let mut count = 0;
         let mut is_exact = backlog.len() <= COUNTED_SLOTS_MAX;
         for slot in backlog.iter().take(COUNTED_SLOTS_MAX) {
@@ -241,10 +249,13 @@ impl<'a> Survey<'a> {
             count += counted.records + slot.records_in_arena().unwrap_or(0);
             is_exact &= counted.is_exact;
         }
+
         let has_news = |slot: &&FoundSlot| slot.has_lost_rings() || slot.has_unreported_losses();
-        if count == 0 && is_exact && !backlog.iter().any(has_news) {
+        let is_empty = count == 0 && is_exact;
+        if is_empty && !backlog.iter().any(has_news) {
             return None;
         }
+
         let slot = backlog[0];
         let bound = if is_exact { "" } else { "at least " };
         let records = counted(count, "record");
@@ -258,19 +269,17 @@ impl<'a> Survey<'a> {
             Some(name) => format!("to {name}"),
             None => "there".to_owned(),
         };
+
         let command = advice::drain_from(slot, to.map(|to| &to.url));
-        let left = if count == 0 && is_exact {
-            "news of a loss".to_owned()
-        } else {
-            format!("{bound}{records}")
-        };
-        let them = if count == 0 && is_exact { "it" } else { "them" };
+        let left = if is_empty { "news of a loss".to_owned() } else { format!("{bound}{records}") };
+        let them = if is_empty { "it" } else { "them" };
         let run = match slot.notes.program.as_ref().filter(|_| self.is_of_another_program(slot)) {
             Some(program) => format!("{} in another directory", program.name()),
             None => "an earlier run".to_owned(),
         };
         let is_volatile = count > 0 && slot.spool_dir == slot.ring_dir;
         let reboot = if is_volatile { REBOOT_ERASES } else { "" };
+
         let message = format!(
             "{run} left {left} in the spool{from}, which this run does not deliver{reboot}; to \
              send {them} {place}, run `{command}`; to give {them} up, add --discard"

@@ -28,11 +28,13 @@ pub(crate) fn tell_at_close(shared: &DestinationContext, own: Option<&End>, rest
     if peer_support == PeerSupport::Unsupported {
         return;
     }
+
     // The receivers may know nothing of these instances, and would look complete without them.
     let left = match shared.flush_tracker.output_state() {
         OutputState::Working => left_instances(shared),
         OutputState::Blocked | OutputState::Failing => Vec::new(),
     };
+
     let origin = prepare::origin(&shared.settings);
     let mut ends = shared.mailbox.ends();
     for instance in left.into_iter().take(LEFT_SLOTS_MAX) {
@@ -42,6 +44,7 @@ pub(crate) fn tell_at_close(shared: &DestinationContext, own: Option<&End>, rest
         ends.add_transient(own);
     }
     drop(ends);
+
     await_told(shared, rest);
 }
 
@@ -67,6 +70,7 @@ pub(crate) fn await_told(shared: &DestinationContext, rest: Duration) {
         && shared.settings.client.is_command
         && ends.untold().iter().any(End::must_be_told);
     drop(ends);
+
     let limit = if is_patient { rest } else { rest.min(WAIT_MAX) };
     let until = shared.clock.moment().after(limit.max(WAIT_MIN));
     shared.sender.wake();
@@ -86,6 +90,7 @@ pub(crate) fn note_untold(shared: &DestinationContext, own: Option<&End>, slot: 
         PeerSupport::Refused | PeerSupport::Unsupported => false,
     };
     let must_stay = untold.iter().any(is_needed);
+
     // If the slot stays for any reason, this keeps the end known through a reboot.
     if let Some(own) = own {
         own.add_to(&mut untold);

@@ -39,6 +39,7 @@ pub(crate) fn join(threads: &Arc<Threads>) {
     let mut members = members().lock();
     members.outputs.retain(|other| other.strong_count() > 0);
     members.outputs.push(Arc::downgrade(threads));
+
     if members.outputs.len() > KEPT_MAX && members.thread.is_none() {
         let ended = members.ended;
         // Without it, the outputs keep their threads.
@@ -53,6 +54,7 @@ pub(crate) fn leave(threads: &Threads) {
     if !members.outputs.is_empty() {
         return;
     }
+
     let Some(thread) = members.thread.take() else { return };
     members.ended += 1;
     drop(members);
@@ -69,6 +71,7 @@ fn run(ended: u64) {
         }
         outputs.clone_from(&members.outputs);
         drop(members);
+
         let mut pause = CHECK_INTERVAL;
         for threads in outputs.iter().filter_map(Weak::upgrade) {
             pause = pause.min(threads.poll_idle().unwrap_or(pause));

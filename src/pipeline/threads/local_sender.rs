@@ -36,6 +36,7 @@ impl LocalSender {
             // The holder wakes this thread again.
             let Some(mut sender) = self.sender.try_lock() else { return Duration::MAX };
             let Some(sender) = sender.as_mut() else { return Duration::MAX };
+
             // Relaxed: the lock orders it.
             if self.must_begin.swap(false, Ordering::Relaxed) {
                 sender.begin();
@@ -61,6 +62,7 @@ impl LocalSender {
         {
             self.shared.counters.batch.panics.add(1);
         }
+
         // Relaxed: as above.
         let is_due_sooner = self.due_at.load(Ordering::Relaxed) < due_at;
         if mailbox.threads.is_sender_woken() || is_due_sooner || self.until_due().is_zero() {
@@ -80,6 +82,7 @@ impl LocalSender {
         self.shared.mailbox.threads.set_sender_woken(false);
         // Unwind safety: the sender recovers from its spools when it begins again.
         let timeout = catch_unwind(AssertUnwindSafe(|| sender.send()));
+
         let due_at = match timeout {
             Ok(Some(timeout)) => self.shared.clock.moment().after(timeout),
             Ok(None) => Moment(u64::MAX),

@@ -29,10 +29,12 @@ pub(super) fn of_rings(slot: &Slot, arena: &Arena, destination: usize) -> End {
     let info = &arena.destination_infos()[destination];
     let origin = if info.origin.is_empty() { origin(slot) } else { info.origin.clone() };
     let mut end = End::new(slot.instance(), EndKind::Exact, &origin);
+
     // The counts in an arena that was moved here belong to another instance.
     if info.instance != slot.instance() {
         return end;
     }
+
     end.first_ms = slot.created_nanos().map(|nanos| (nanos / 1_000_000).cast_signed());
     refusals::add_to_end(arena, destination, &mut end);
     if arena.is_copy() {
@@ -50,6 +52,7 @@ pub(super) fn note(slot: &mut Slot, mut end: End, next_record: u64, has_damaged_
     if has_damaged_rings {
         end.kind = EndKind::Damaged;
     }
+
     let mut ends = slot.ends().to_vec();
     end.add_to(&mut ends);
     if ends != slot.ends() {

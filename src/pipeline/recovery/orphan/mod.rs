@@ -1,10 +1,9 @@
 //! Recovers one orphan: opens its spool and commits the records that remain in its rings.
 //!
-//! The records go into the orphan's own spool, under its instance ID and record numbers,
-//! unless that is unsafe (see `OpenOrphan`). Each
-//! commit stores the ring positions that it consumed, so if recovery itself crashes, the next
-//! process resumes after them without loss or duplicates. Unreadable data is kept and reported,
-//! never deleted.
+//! The records go into the orphan's own spool, under its instance ID and record numbers, unless
+//! that is unsafe (see [`OpenOrphan`]). Each commit stores the ring positions that it consumed, so
+//! if recovery itself crashes, the next process resumes after them without loss or duplicates.
+//! Unreadable data is kept and reported, never deleted.
 
 mod end;
 mod time_anchor;
@@ -127,8 +126,9 @@ impl OpenOrphan {
         slot_dirs: &SlotDirs,
         moves_rings: bool,
     ) -> Result<Self, AdoptError> {
-        let (mut spool, mut positions, next) = open_spool(&slot, &options.spool)?;
+        let OpenedSpool { mut spool, mut positions, next } = open_spool(&slot, &options.spool)?;
         crash_point(Point::SlotAdopted);
+
         let mut journal = losses::file::load(&slot)?;
         let Some(mut rings) = OrphanRings::open(&slot, &mut positions, options, clock)? else {
             // Without rings, only the owner's notes show a missing last segment or an erased spool.
@@ -141,10 +141,13 @@ impl OpenOrphan {
                     journal.add(&loss);
                 }
             }
-            let has_begun = next.is_some() || spool.iter().any(|it| it.0.next_record() > 0);
+
+            let has_begun = next.is_some()
+                || spool.as_ref().is_some_and(|(writer, _)| writer.next_record() > 0);
             let end = end::without_rings(&slot).filter(|_| has_begun || slot.is_erased());
             return Ok(Self { slot, spool, rings: None, rings_moved_to: None, journal, end });
         };
+
         // If the arena shows that a record number was assigned but the spool lacks that record, it
         // was only in memory. It is lost unless it was already resolved. A copied arena proves no
         // loss, since the original's spool may have the record.
@@ -156,20 +159,25 @@ impl OpenOrphan {
                 }
             }
         }
+
         journal.absorb(&rings.refusals);
         if journal.has_unreported() {
             // The arena is about to go, and this process may die before it reports the losses. A
             // failure must not hold up the recovery of the remaining records.
             let _only_in_memory = save_journal(&slot, &journal, &options.settings);
         }
+
         // If the arena is a copy, the process that owns the original may have kept running and used
         // the following record numbers.
         let may_stay = !rings.is_copy && !moves_rings;
-        match next.filter(|(_, record)| may_stay && *record >= rings.numbered) {
-            Some(next) => (rings.next_group, rings.next_record) = next,
+        match next {
+            Some(next) if may_stay && next.record >= rings.numbered => {
+                rings.next_group = next.group;
+                rings.next_record = next.record;
+            }
             // No records are left to number, so no new slot is needed.
-            None if rings.is_empty() => {}
-            None => {
+            Some(_) | None if rings.is_empty() => {}
+            Some(_) | None => {
                 // The new spool has no ring positions, so they must be stored in the arena itself.
                 rings.consumer.release_read();
                 let rings_moved_to = Some(move_rings(&slot, slot_dirs, &options.spool)?);
@@ -177,6 +185,7 @@ impl OpenOrphan {
                 return Ok(Self { slot, spool, rings: None, rings_moved_to, journal, end });
             }
         }
+
         let end = Some(rings.end.clone());
         Ok(Self { slot, spool, rings: Some(rings), rings_moved_to: None, journal, end })
     }
@@ -232,19 +241,23 @@ impl OpenOrphan {
     pub(crate) fn finish(self) -> Result<Option<SpoolHandle>, AdoptError> {
         let has_damaged_rings = self.has_damaged_rings();
         let Self { mut slot, spool, end, .. } = self;
+
         if let Some((end, (writer, _))) = end.zip(spool.as_ref()) {
             end::note(&mut slot, end, writer.next_record(), has_damaged_rings);
         }
         if has_damaged_rings {
             slot.keep_damaged_arena()?;
         }
+
         let Some((mut writer, reader)) = spool else {
             slot.remove()?;
             return Ok(None);
         };
+
         writer.sync_rest()?;
         writer.close();
         crash_point(Point::AdoptedCommitted);
+
         if !slot.has_unreadable_arena() {
             slot.close_rings();
         }
@@ -277,25 +290,37 @@ pub(crate) fn keep_positions(slot_dirs: &SlotDirs, options: &Options) {
     }
 }
 
-/// Where a spool's numbering continues: the number for its next group of batches, and the number
-/// for its next record.
-type Next = (u64, u64);
+/// Where a spool's numbering continues.
+#[derive(Clone, Copy)]
+struct Next {
+    group: u64,
+    record: u64,
+}
+
 /// What recovery finds in an orphan's spool.
-///
-/// The first element is the spool's writer and reader, or `None` if the slot has no spool. The
-/// second says how far each ring or other source was committed. The third holds the next group and
-/// record numbers, or is `None` if the spool is missing or its end is corrupt.
-type OpenedSpool = (Option<(spool::Writer, spool::Reader)>, Vec<SourcePosition>, Option<Next>);
+#[derive(Default)]
+struct OpenedSpool {
+    /// `None` if the slot has no spool.
+    spool: Option<(spool::Writer, spool::Reader)>,
+    /// How far each ring or other source was committed.
+    positions: Vec<SourcePosition>,
+    /// `None` if the spool is missing or its end is corrupt.
+    next: Option<Next>,
+}
 
 fn open_spool(slot: &Slot, options: &spool::Options) -> Result<OpenedSpool, AdoptError> {
     match spool::recover(slot.spool_dir(), options) {
         Ok(found) => {
             slots::keep_positions(slot, &found.positions)?;
-            let next =
-                (!found.report.tail_unknown).then_some((found.next_group, found.next_record));
-            Ok((Some((found.writer, found.reader)), found.positions, next))
+
+            let next = Next { group: found.next_group, record: found.next_record };
+            Ok(OpenedSpool {
+                spool: Some((found.writer, found.reader)),
+                positions: found.positions,
+                next: (!found.report.tail_unknown).then_some(next),
+            })
         }
-        Err(SpoolError::NotASpool { .. }) => Ok((None, Vec::new(), None)),
+        Err(SpoolError::NotASpool { .. }) => Ok(OpenedSpool::default()),
         Err(error) => Err(error.into()),
     }
 }
@@ -321,6 +346,7 @@ fn move_rings(
 
 fn move_arena(from: &Slot, fresh: &Slot, options: &spool::Options) -> Result<(), AdoptError> {
     let (mut writer, reader) = spool::create(fresh.spool_dir(), fresh.instance(), options)?;
+
     // Space is reserved first, so that the arena only moves to a spool that can be written.
     let moved =
         writer.reserve().map_err(AdoptError::from).and_then(|()| Ok(from.move_arena(fresh)?));
@@ -352,6 +378,7 @@ fn open_arena(
         slot.remove_arena()?;
         return Ok(None);
     }
+
     // A failed mapping may be temporary, so it is an error and adoption is retried later.
     let opened = Arena::open(Mapping::open(&path)?, options).ok().and_then(|arena| {
         // An arena that has moved to another slot still has the destination's name, but its
@@ -364,6 +391,7 @@ fn open_arena(
             if arena.is_shared() { arena.destination_infos().iter().position(is_own)? } else { 0 };
         Some((Arc::new(arena), index))
     });
+
     if opened.is_none() {
         slot.set_arena_aside(positions)?;
     }
@@ -453,6 +481,7 @@ impl OrphanRings {
         let Some((arena, destination)) = open_arena(slot, positions, &options.ring)? else {
             return Ok(None);
         };
+
         let destination_info = &arena.destination_infos()[destination];
         let progress = arena.progress(destination);
         let mut numbered = 0;
@@ -465,10 +494,12 @@ impl OrphanRings {
             numbered = progress.next_record();
         }
         let is_copy = is_original && arena.is_copy();
+
         let unread = Unread { arena: &arena, destination, committed: positions };
         let calibration = unread.time_anchor(slot, clock);
         let mut consumer = Consumer::adopt_for(arena.clone(), destination, positions);
         let topics = topics(&arena, destination);
+
         // Only the main destination counts refused log calls, so that each is counted once.
         let refused = Refusal::ALL.into_iter().filter(|_| destination == 0);
         let refused = refused.map(|reason| arena.refused(reason));
@@ -481,6 +512,7 @@ impl OrphanRings {
             destination_info,
             &options.settings,
         ));
+
         Ok(Some(Self {
             instance: slot.instance(),
             calibration,
@@ -519,6 +551,7 @@ impl OrphanRings {
         // A slice may be empty because its records were for other destinations.
         while self.consumer.drain(&mut slice, limits) && slice.is_empty() {}
         self.consumer.seal(&mut slice);
+
         self.is_damaged |= slice.damaged_bytes() > 0;
         if let Some(crash) = &mut self.crash {
             crash.report(&mut slice, self.consumer.is_drained(), &self.calibration);
@@ -526,6 +559,7 @@ impl OrphanRings {
         if slice.records() == 0 {
             return Ok(false);
         }
+
         let ticket = Ticket {
             instance: self.instance,
             number: self.next_group,
@@ -535,6 +569,7 @@ impl OrphanRings {
         };
         let group = self.encoder.encode(&slice, ticket)?;
         group.commit(writer, &self.topics)?;
+
         self.consumer.release(group.positions());
         self.crash = self.crash.take().and_then(|crash| crash.unless_in(group.positions()));
         self.next_group += 1;

@@ -37,11 +37,13 @@ impl Unread<'_> {
     fn estimate(&self, slot: &Slot, clock: &Clock) -> Calibration {
         let now = clock.calibrate();
         let Some(created) = slot.created_nanos() else { return now };
+
         // A copy may come from another machine.
         let is_from_this_boot = !self.arena.is_copy() && created >= uptime::boot_time();
         if is_from_this_boot && clock.counts_from_boot() {
             return now;
         }
+
         let ticks = self.oldest_ticks().unwrap_or(now.ticks);
         Calibration { ticks, wall_nanos: created, ..now }
     }
