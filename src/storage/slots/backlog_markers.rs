@@ -5,14 +5,20 @@
 //! /var/tmp/logdrive-<user>/shadows/<name>@<checksum><instance>
 //! ```
 //!
-//! It has the slot's directory, its destination, its notes and the boot ID, but no records. A
-//! backlog marker is removed before its slot, so one that has no slot shows that a backlog was
-//! erased, as by a reboot. It is then restored as an empty slot, for which warnings, tools and
-//! adoption work as for any other.
+//! It has a line each with the slot's directory and its destination, the slot's notes, and
+//! `boot ID`, but no records. A backlog marker is removed before its slot, so one that has no slot
+//! shows that a backlog was erased, as by a reboot. It is then restored as an empty slot, for which
+//! warnings, tools and adoption work as for any other.
 //!
-//! Containers can share this directory without sharing their slots, so the owner keeps its backlog
-//! marker locked. The boot ID alone would miss a container's restart, which erases shared memory
-//! too.
+//! A slot gets one if it has no `spool.dir` and has a backlog for a server. It is written when no
+//! server is reachable, when a record has waited for 5 s, or when a close leaves the slot, and
+//! updated at most once a second. Only the first write of a backlog is synced. If its owner has
+//! changed users, it is emptied instead of removed. A user has as many at most as pointers: the
+//! oldest give way, but [`KEPT_PER_CLIENT`] of each client last.
+//!
+//! Containers can share this directory without sharing their slots, so the owner holds an exclusive
+//! `flock` on its backlog marker. The boot ID alone would miss a container's restart, which erases
+//! shared memory too.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File, OpenOptions, TryLockError};
@@ -73,9 +79,11 @@ impl BacklogMarker {
             self.lock();
             return Ok(());
         }
+
         let must_sync = self.pending().is_none();
         self.open()?;
         self.lock();
+
         let file = self.file.as_ref().expect("it was just opened").get()?;
         let boot = uptime::boot_id().map(|id| format!("{BOOT_PREFIX}{id}\n"));
         let content = text.clone() + &boot.unwrap_or_default();
@@ -85,6 +93,7 @@ impl BacklogMarker {
             file.sync_all()?;
             file::sync_directory(&own_dir())?;
         }
+
         self.written = text;
         Ok(())
     }
@@ -95,16 +104,19 @@ impl BacklogMarker {
         if self.file.as_ref().is_some_and(exists) {
             return Ok(());
         }
+
         let dir = own_dir();
         file::create_private_directory(&pointers::own_dir())?;
         file::create_private_directory(&dir)?;
         if !self.path.exists() {
             make_room(&dir);
         }
+
         let file = file::open_private(&self.path, OpenOptions::new().write(true).create(true))?;
         let mut file = Descriptor::new(file);
         // A child would keep the lock after this process has died.
         file.close_on_fork();
+
         self.file = Some(file);
         self.is_locked = false;
         Ok(())

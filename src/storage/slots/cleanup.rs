@@ -25,6 +25,7 @@ pub(crate) fn remove_unused(dir: &Path) -> io::Result<()> {
     for name in files {
         remove_if_exists(&dir.join(name))?;
     }
+
     match fs::remove_dir(dir) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
         _removed_or_absent => {
@@ -67,13 +68,21 @@ fn remove_unused_above(slot_dir: &Path) {
     if let Some(instance) = instance_of(slot_dir) {
         stats_file::remove(application_dir, instance);
     }
+
     for dir in slot_dir.ancestors().skip(1).take_while(|dir| dir.starts_with(application_dir)) {
-        let is_gone =
-            || fs::remove_dir(dir).err().is_none_or(|it| it.kind() == io::ErrorKind::NotFound);
         // This fails while other slots exist.
-        if !(is_gone() || remove_leftover_markers(dir) && is_gone()) {
+        let is_gone = remove_dir(dir) || (remove_leftover_markers(dir) && remove_dir(dir));
+        if !is_gone {
             return;
         }
+    }
+}
+
+/// Removes `dir` if it is empty, and returns whether it is gone.
+fn remove_dir(dir: &Path) -> bool {
+    match fs::remove_dir(dir) {
+        Ok(()) => true,
+        Err(error) => error.kind() == io::ErrorKind::NotFound,
     }
 }
 
@@ -84,10 +93,12 @@ fn remove_leftover_markers(dir: &Path) -> bool {
     if fs::metadata(dir).is_ok_and(|metadata| metadata.nlink() > 2) {
         return false;
     }
+
     let names = Listing::of(dir).names;
     if !names.iter().all(|name| is_marker(name)) {
         return false;
     }
+
     // A marker that is created concurrently keeps the directory until the next cleanup.
     for name in names {
         let _stays = fs::remove_file(dir.join(name));

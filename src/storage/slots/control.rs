@@ -10,9 +10,9 @@
 //! Times are nanoseconds of `CLOCK_MONOTONIC`, so a request expires without its writer and
 //! regardless of the wall clock. `from` also identifies the request. Writers rename a new file.
 //!
-//! The file has at most 16 KiB. It must belong to the reader or to root, and be writable only by
-//! its owner. The keys `level` and `site.rate_max` override those options, and unknown keys are
-//! ignored.
+//! The file has at most [`FILE_BYTES_MAX`]. It must belong to the reader or to root, and be
+//! writable only by its owner. The keys `level` and `site.rate_max` override those options, and
+//! unknown keys are ignored.
 
 use std::fs::OpenOptions;
 use std::io::{self, Read};
@@ -81,6 +81,7 @@ pub(crate) fn read(path: &Path, user: u32) -> io::Result<Vec<Request>> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
         opened => opened?,
     };
+
     let metadata = file.metadata()?;
     let invalid = |reason: &str| io::Error::new(io::ErrorKind::InvalidData, reason);
     if !metadata.is_file() {
@@ -89,6 +90,7 @@ pub(crate) fn read(path: &Path, user: u32) -> io::Result<Vec<Request>> {
     if ![user, 0].contains(&metadata.uid()) || metadata.mode() & 0o022 != 0 {
         return Err(invalid("another user can write it"));
     }
+
     let mut text = String::new();
     file.take(FILE_BYTES_MAX).read_to_string(&mut text)?;
     decode(&text, uptime::boot_id().as_deref()).map_err(invalid)
@@ -99,15 +101,18 @@ fn decode(text: &str, boot: Option<&str>) -> Result<Vec<Request>, &'static str> 
     if checksum != format!("{:08x}\n", crc32c(body.as_bytes())) {
         return Err("its checksum does not match");
     }
+
     let mut lines = body.lines();
     if lines.next() != Some(HEADER) {
         return Err("its version is unknown");
     }
+
     let written_in = lines.next().and_then(|line| line.strip_prefix("boot "));
     let written_in = written_in.ok_or("it has no boot ID")?;
     if written_in != UNKNOWN_BOOT && boot.is_some_and(|boot| boot != written_in) {
         return Ok(Vec::new());
     }
+
     lines.map(|line| Request::parse(line).ok_or("a line is malformed")).collect()
 }
 

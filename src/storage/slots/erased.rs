@@ -24,10 +24,12 @@ impl Erased {
     fn read(marker: &Path) -> Option<Self> {
         let (client, rest) = marker.file_name()?.to_str()?.split_once('@')?;
         let (dir, destination) = read_names(marker).ok()?;
+
         // The order matters: a slot that is being removed has already lost its backlog marker.
         if !is_gone(&dir) || may_have_owner(marker) || !marker.exists() {
             return None;
         }
+
         let instance = dir.file_name()?.to_str().filter(|instance| rest.ends_with(instance))?;
         let name = application_dir(&dir).file_name()?.to_str()?.to_owned();
         let slot = FoundSlot {
@@ -52,6 +54,7 @@ impl Erased {
         for dir in self.marker.ancestors().skip(1).take(2) {
             file::check_private_directory(dir)?;
         }
+
         let found = self.slot.clone();
         let mut slot = Slot::new(
             found.instance,
@@ -61,6 +64,7 @@ impl Erased {
             found.notes,
         );
         slot.client = found.client;
+
         let made = slot.make_spool_dir();
         if made.is_err() {
             // Another process may have restored the slot, which dropping must then not release.

@@ -6,64 +6,41 @@
 //! that directory, the outer UID is appended. The spool root is `spool.dir`, by default the ring
 //! root. An instance is 32 hex digits.
 //!
-//! * `lock`: Carries the owner's `F_SETLK` lock.
-//! * `destination`: `scheme://entry,entry`. An entry is `host:port`, `file=/path`, `srv=name` or
-//!   `zookeeper=host:port/path`. With a custom request path, query or headers it becomes
-//!   `srv=ENTRY/route=DIGEST`, and a local output is `receivers://srv=URL`. Releases without those
-//!   features parse these but never match them. A standard stream appends `CLASS-ID`: `pipe`,
-//!   `terminal` or `private`, and its file identity in hexadecimal. Without that, only `drain`
-//!   delivers the slot.
-//! * `slot`, `spool`: A line with the slot's ring or spool directory respectively, and one with the
-//!   owner's PID, start time, PID namespace and stack address, or a random number if that is
-//!   hidden. The line `adopted` follows once the first owner has ended. `settings QUERY` has the
-//!   writer's `format`, `passthrough`, `aliases`, `timestamps`, `template`, `attributes` and each
-//!   `resource.NAME`, and for a local output `layout` and `time_zone`, as a URL query. An HTTP
-//!   output spools text, and has the format of its documents in `documents`. OTLP adds its
-//!   `service`, and the `worker` number last; without it, that is 0. `json.types` is there only if
-//!   it is on.
-//! * Further lines of `slot` and `spool`: `erased` if the slot was restored from its backlog
-//!   marker, or its `slot` file was found empty. `discarded` if it has only the loss reports of a
-//!   discarded backlog, which any destination may take. `rings` until the client has closed or
-//!   recovery has read the arena. `pending START END` covers the spooled records that were neither
-//!   delivered nor reported as lost. `program CHECKSUM NAME` identifies the program of a client
-//!   without a `name`. `url URL` has the destination with its options, followed by the names of
-//!   those that are left out because they may hold a secret. Each `beside DESTINATION` is another
-//!   destination of the client. Each `end TEXT` is an end that no receiver has been told. Earlier
-//!   releases ignore these lines, and drop them when they adopt the slot.
-//! * `@slots/looked-*`: Markers whose modification times say when a process last scanned for
-//!   orphans, or warned of them.
-//! * `<name>@<checksum>`: A line each with the ring root and the spool root of a client that has a
-//!   `spool.dir`, by which tools find it after a reboot. A running client rewrites it daily. A user
-//!   has at most 256.
-//! * `shadows/`: A *backlog marker*: a file for each slot without a `spool.dir` that has a backlog
-//!   for a server: a line each with the slot's directory and its destination, the further lines of
-//!   its `slot` file, and `boot ID`. Its owner holds an exclusive `flock`. It is written when no
-//!   server is reachable, when a record has waited for 5 s, or when a close leaves the slot, and
-//!   updated at most once a second. Only the first write of a backlog is synced, and it is removed
-//!   before the slot, or emptied if its owner has changed users. A user has at most 256; the oldest
-//!   give way, but eight of each client last.
-//! * `next.new`, `copy.new`, `moving-*.seg`: A segment being preallocated, copied or compacted, or
-//!   renamed.
-//! * `quarantine/`: Unrecognized files, and corrupt ranges as `<segment>-<offset>.bytes`. Ranges
-//!   are limited to 64 MiB or a quarter of the quota. Never deleted automatically.
-//! * `arena.unreadable`, `positions`: An arena that this version cannot read, and a `ring position`
-//!   line for each consumed ring.
-//! * `loss-journal`: The unreported losses. It is beside the rings if the spool's disk is full, and
-//!   is written as `loss-journal.new`.
-//! * `losses`: Unreported losses of version 0.1.0. Each entry is the first 36 bytes of a loss
-//!   report's header value, then their CRC-32C.
-//! * `@slots/client-NAME`: Empty. These slots belong to one of several destinations of the client
-//!   `NAME`.
-//! * `arena.damaged`: A recovered arena with corrupt parts.
-//! * `@figures/<instance>`: Statistics as JSON, written every second.
-//! * `@ended/`: Created by `logdrive metrics`: the statistics files of exited processes, and their
-//!   sums by name.
-//! * `dead-letters/`: Files in the receiver's format. Clients append to segment 1. A replay claims
-//!   it by renaming it to a higher number.
+//! | Name | Content |
+//! |---|---|
+//! | `lock` | Nothing. It carries the owner's `F_SETLK` lock. |
+//! | `destination` | See [below](#destination) |
+//! | `slot`, `spool` | The slot's ring or spool directory respectively, its owner, and its notes |
+//! | `arena.unreadable` | An arena that this version cannot read |
+//! | `positions` | A `ring position` line for each consumed ring of that arena |
+//! | `arena.damaged` | A recovered arena with corrupt parts |
+//! | `loss-journal`, `loss-journal.new`, `losses` | The unreported losses |
+//! | `next.new` | A segment being preallocated |
+//! | `copy.new` | A segment being copied or compacted |
+//! | `moving-*.seg` | A segment being renamed |
+//! | `quarantine/` | Unrecognized files, and corrupt ranges. It is never deleted automatically. |
+//! | `@slots/looked-*` | Its modification time is that of the last scan for orphans, or warning |
+//! | `@slots/client-NAME` | Nothing. The slots are of one of several destinations of `NAME`. |
+//! | `@figures/<instance>` | Statistics as JSON, written every second |
+//! | `@ended/` | For `logdrive metrics`: the statistics of exited processes, and sums by name |
+//! | `dead-letters/` | Files in the receiver's format |
+//!
+//! The owner's line has its PID, start time, PID namespace and stack address, or a random number if
+//! that is hidden. Clients append dead letters to segment 1, and a replay claims it by renaming it
+//! to a higher number.
 //!
 //! Files have mode 0600 and are opened with `O_NOFOLLOW` and `O_CLOEXEC`. Directories are created
 //! with mode 0700. A spool directory of another user is refused, and permissions that were widened,
 //! as by Kubernetes' `fsGroup`, are reset.
+//!
+//! # Destination
+//!
+//! The file has `scheme://entry,entry`. An entry is `host:port`, `file=/path`, `srv=name` or
+//! `zookeeper=host:port/path`. With a custom request path, query or headers it becomes
+//! `srv=ENTRY/route=DIGEST`, and a local output is `receivers://srv=URL`. Releases without those
+//! features parse these but never match them. A standard stream appends `CLASS-ID`: `pipe`,
+//! `terminal` or `private`, and its file identity in hexadecimal. Without that, only `drain`
+//! delivers the slot.
 
 use std::ffi::OsStr;
 use std::fs::OpenOptions;
@@ -189,6 +166,7 @@ pub(super) fn is_ring_directory_only(dir: &Path) -> bool {
     // could separate the rings from their spool.
     let entries = fs::read_dir(dir).and_then(Iterator::collect::<io::Result<Vec<_>>>);
     let Ok(entries) = entries else { return true };
+
     let has = |file: &str| entries.iter().any(|entry| entry.file_name() == *file);
     let is_ring_file = |entry: &fs::DirEntry| {
         RING_FILES.iter().chain(&loss_files::ALL).any(|f| entry.file_name() == **f)

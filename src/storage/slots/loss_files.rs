@@ -1,7 +1,8 @@
 //! The files in which a slot keeps unreported losses.
 //!
-//! The loss journal is replaced as a whole. Version 0.1.0 wrote the file `losses` instead, a
-//! sequence of checksummed ranges, which is still read.
+//! The loss journal is replaced as a whole, through `loss-journal.new`. It is beside the rings if
+//! the spool's disk is full. Version 0.1.0 wrote the file `losses` instead, which is still read.
+//! Each of its entries is the first 36 bytes of a loss report's header value, then their CRC-32C.
 
 use std::fs::{self, OpenOptions};
 use std::io::{self, Read, Write};
@@ -35,9 +36,15 @@ pub(super) fn read_journal(dir: &Path) -> io::Result<Vec<u8>> {
 /// Returns the valid entries of the file `losses` in `dir`.
 pub(super) fn read_inherited(dir: &Path) -> io::Result<Vec<Loss>> {
     let bytes = read(&dir.join(INHERITED_FILE))?;
-    let entries = bytes.chunks_exact(INHERITED_ENTRY_BYTES).map(|it| it.split_at(HEADER_BYTES));
-    let valid = entries.filter(|(value, checksum)| crc32c(value).to_le_bytes() == *checksum);
-    Ok(valid.filter_map(|(value, _)| Loss::from_header(value, InstanceId([0; 16]))).collect())
+
+    let mut losses = Vec::new();
+    for entry in bytes.chunks_exact(INHERITED_ENTRY_BYTES) {
+        let (value, checksum) = entry.split_at(HEADER_BYTES);
+        if crc32c(value).to_le_bytes() == *checksum {
+            losses.extend(Loss::from_header(value, InstanceId([0; 16])));
+        }
+    }
+    Ok(losses)
 }
 
 fn read(path: &Path) -> io::Result<Vec<u8>> {
@@ -62,6 +69,7 @@ pub(super) fn write_journal(dir: &Path, bytes: &[u8], is_durable: bool) -> io::R
         }
         fs::rename(&fresh, dir.join(JOURNAL_FILE))
     };
+
     if let Err(error) = write() {
         let _replaced_next_time = remove_if_exists(&fresh);
         return Err(error);
@@ -71,12 +79,16 @@ pub(super) fn write_journal(dir: &Path, bytes: &[u8], is_durable: bool) -> io::R
 
 /// Returns whether the files in `dir` may have a loss that is not reported.
 pub(super) fn have_unreported(dir: &Path) -> bool {
-    let is_unreported = |bytes: Vec<u8>| {
-        let subject = bytes.get(FIRST_SUBJECT_AT..).and_then(<[u8]>::first_chunk);
-        subject.is_some_and(|subject| u16::from_le_bytes(*subject) < FIRST_REPORTED_SUBJECT)
-    };
-    dir.join(INHERITED_FILE).exists()
-        || dir.join(JOURNAL_FILE).exists() && read_journal(dir).ok().is_none_or(is_unreported)
+    if dir.join(INHERITED_FILE).exists() {
+        return true;
+    }
+    if !dir.join(JOURNAL_FILE).exists() {
+        return false;
+    }
+
+    let Ok(bytes) = read_journal(dir) else { return true };
+    let subject = bytes.get(FIRST_SUBJECT_AT..).and_then(<[u8]>::first_chunk);
+    subject.is_some_and(|subject| u16::from_le_bytes(*subject) < FIRST_REPORTED_SUBJECT)
 }
 
 pub(super) fn remove(dir: &Path) -> io::Result<()> {

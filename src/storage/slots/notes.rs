@@ -1,8 +1,27 @@
 //! The lines that follow the path and the owner in a slot's `slot` and `spool` files.
 //!
-//! Earlier versions ignore the lines that they do not know. They are kept in these files so that
-//! opening a client creates no further file, and so that they stay with both the arena and the
-//! spool.
+//! Earlier versions ignore the lines that they do not know, and drop them when they adopt the slot.
+//! The notes are kept in these files so that opening a client creates no further file, and so that
+//! they stay with both the arena and the spool.
+//!
+//! | Line | Meaning |
+//! |---|---|
+//! | `adopted` | The first owner has ended. |
+//! | `erased` | The slot was restored from its backlog marker, or its `slot` file was empty. |
+//! | `discarded` | It has only a discarded backlog's loss reports, which any destination takes. |
+//! | `rings` | The client has not closed, and recovery has not read the arena. |
+//! | `pending START END` | Covers the spooled records neither delivered nor reported as lost. |
+//! | `settings QUERY` | How the writer encoded its records. |
+//! | `program CHECKSUM NAME` | The program of a client without a `name`. |
+//! | `url URL` | The destination with its options, then the names of those that may be secret. |
+//! | `beside DESTINATION` | Another destination of the client. It may be repeated. |
+//! | `end TEXT` | An end that no receiver has been told. It may be repeated. |
+//!
+//! The URL leaves out the options that may hold a secret. The settings are a URL query with the
+//! writer's `format`, `passthrough`, `aliases`, `timestamps`, `template`, `attributes` and each
+//! `resource.NAME`, and for a local output `layout` and `time_zone`. An HTTP output spools text,
+//! and has the format of its documents in `documents`. OTLP adds its `service`, and the `worker`
+//! number last; without it, that is 0. `json.types` is there only if it is on.
 
 use std::ops::Range;
 use std::path::Path;
@@ -78,15 +97,18 @@ impl Notes {
         let Ok(text) = read_bounded(path, BYTES_MAX) else { return Self::default() };
         // Only this file is complete before anybody can see it.
         let is_blank = path.ends_with(SLOT_FILE) && text.bytes().all(|byte| byte == 0);
+
         let mut lines = text.split_inclusive('\n').filter_map(|it| it.strip_suffix('\n'));
         let is_released = lines.nth(1) == Some(NO_OWNER);
         let has = |wanted: &str| lines.clone().any(|line| line == wanted);
         let values =
             |prefix: &'static str| lines.clone().filter_map(move |it| it.strip_prefix(prefix));
+
         let settings = values(SETTINGS_PREFIX).next().map(str::to_owned);
         let url = values(URL_PREFIX).next().map(str::to_owned);
         // Earlier versions have neither a URL nor a line for the rings.
         let is_unclosed = settings.is_some() && url.is_none() && !has(ADOPTED) && !is_released;
+
         Self {
             is_adopted: has(ADOPTED),
             is_erased: has(ERASED) || is_blank,
@@ -135,9 +157,11 @@ pub(super) fn write_slot_file(
     let text = names(ring_dir, owner, notes);
     let fresh = spool_dir.join(NEW_SLOT_FILE);
     let path = spool_dir.join(SLOT_FILE);
+
     // The rename is atomic, so a crash leaves the old file intact.
     let written = fs::write(&fresh, &text).and_then(|()| fs::rename(&fresh, &path));
     let Err(error) = written else { return Ok(()) };
+
     let _harmless_leftover = remove_if_exists(&fresh);
     // Overwriting an allocated block works even on a full disk.
     overwrite(&path, &text).map_err(|_as_before| error)
@@ -177,7 +201,10 @@ impl fmt::Display for Notes {
         for other in &self.beside {
             writeln!(f, "{BESIDE_PREFIX}{}", other.stored())?;
         }
-        self.ends.iter().try_for_each(|end| writeln!(f, "{END_PREFIX}{end}"))
+        for end in &self.ends {
+            writeln!(f, "{END_PREFIX}{end}")?;
+        }
+        Ok(())
     }
 }
 

@@ -6,7 +6,8 @@
 //! ```
 //!
 //! That directory survives a reboot, and unlike a home directory it is the same for a service and
-//! for its user's shell. A pointer is only a hint: no failure here is an error.
+//! for its user's shell. A pointer is only a hint: no failure here is an error. A running client
+//! rewrites it once per [`REFRESH_INTERVAL`], and a user has at most [`POINTERS_MAX`].
 
 use std::fs::{self, OpenOptions};
 use std::io::{self, Write as _};
@@ -52,11 +53,13 @@ impl Pointer {
         let text = format!("{}\n{}\n", self.ring.display(), self.spool.display());
         let start = name_start(&self.name, &self.ring);
         let path = dir.join(format!("{start}{:08x}", checksum::crc32c(text.as_bytes())));
+
         file::create_private_directory(dir)?;
         let is_new = !path.exists();
         if is_new {
             make_room(dir, &mut leads_to_content);
         }
+
         // The name determines the content, so concurrent writers agree and nothing is truncated.
         let mut file = file::open_private(&path, OpenOptions::new().write(true).create(true))?;
         file.write_all(text.as_bytes())?;
@@ -119,6 +122,7 @@ pub(super) fn make_room(dir: &Path, is_useful: &mut dyn FnMut(&Path) -> bool) {
     if paths.len() < POINTERS_MAX {
         return;
     }
+
     sort::by_cached_key(&mut paths, |path| {
         let written = fs::metadata(path).and_then(|it| it.modified());
         (is_useful(path), written.unwrap_or(SystemTime::UNIX_EPOCH))

@@ -76,6 +76,7 @@ impl Program {
         let name = path.file_name()?.to_string_lossy();
         // A file name that starts with a date has nothing else to tell it from others.
         let name = Some(without_version(&name)).filter(|it| !it.is_empty()).unwrap_or(&name);
+
         let mut identity = String::new();
         for dir in path.ancestors().skip(1) {
             let is_release = dir.parent().is_some_and(|parent| parent.ends_with(RELEASES_DIR));
@@ -85,6 +86,7 @@ impl Program {
             identity.push('/');
         }
         identity += name;
+
         let printable = |c: char| if c.is_ascii_graphic() { c } else { '_' };
         Some(Self {
             name: name.chars().take(NAME_CHARS_MAX).map(printable).collect(),
@@ -144,10 +146,11 @@ fn is_version(word: &str) -> bool {
     let is_number = !number.is_empty() && number.bytes().all(|byte| byte.is_ascii_digit());
     let is_dotted = is_number && rest.starts_with(|next: char| next.is_ascii_digit());
     let is_year = is_number && word.len() == 4 && word.starts_with("20");
+
     let is_hash = first.len() >= HASH_DIGITS_MIN && first.bytes().all(|it| it.is_ascii_hexdigit());
     let is_long_hash = first.len() >= LONG_HASH_CHARS_MIN;
     let has_digit = first.bytes().any(|byte| byte.is_ascii_digit());
-    is_dotted || is_year || has_digit && (is_hash || is_long_hash)
+    is_dotted || is_year || (has_digit && (is_hash || is_long_hash))
 }
 
 #[cfg(test)]

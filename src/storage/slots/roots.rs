@@ -59,6 +59,7 @@ pub(crate) fn count_beside(dir: &Path) -> u64 {
     if dir.ancestors().skip(1).take(3).all(has_one_directory) {
         return 1;
     }
+
     let Some(root) = application_dir(dir).parent() else { return 0 };
     let mut count = 0;
     for name in Listing::of(root).names {
@@ -81,6 +82,7 @@ pub(crate) fn root_above(dir: &Path) -> Option<&Path> {
     };
     let is_below_a_name = |dir: &&Path| dir.file_name().is_some_and(is_part);
     let levels = dir.ancestors().take_while(is_below_a_name).count();
+
     let is_inside = levels > 0 || Listing::of(dir).names.iter().any(|name| is_part(name));
     dir.ancestors().nth(levels + 1).filter(|_root| is_inside)
 }
@@ -104,6 +106,7 @@ fn own_root_in(parent: &Path, user: u32, outside: &str) -> PathBuf {
     let other = parent.join(format!("logdrive-{user}-{outside}"));
     let owner = |path: &Path| fs::symlink_metadata(path).map(|metadata| metadata.uid()).ok();
     let is_taken = owner(&usual).is_some_and(|owner| owner != user);
+
     // Once the alternative exists it stays in use, even if the usual name becomes free.
     if is_taken || owner(&other) == Some(user) { other } else { usual }
 }

@@ -62,10 +62,13 @@ pub(crate) fn claim_warning(slot: &FoundSlot, kind: &str, interval: Duration) ->
     let destination = slot.destination.as_ref().map(Destination::id).unwrap_or_default();
     let key = checksum::crc32c(destination.as_bytes());
     let mark = slot.spool_dir.with_file_name(format!("{SCAN_MARK_PREFIX}{kind}-{key:08x}"));
-    let age = fs::metadata(&mark).and_then(|mark| mark.modified()).ok();
-    if age.and_then(|at| at.elapsed().ok()).is_some_and(|age| age < interval) {
+
+    let claimed_at = fs::metadata(&mark).and_then(|mark| mark.modified());
+    let age = claimed_at.ok().and_then(|at| at.elapsed().ok());
+    if age.is_some_and(|age| age < interval) {
         return false;
     }
+
     let _others_warn_too = fs::write(&mark, "warned\n");
     true
 }

@@ -91,12 +91,15 @@ pub(crate) fn keep_positions(slot: &Slot, positions: &[SourcePosition]) -> io::R
     let is_lasting = |source| !of_one_run.contains(&source);
     let others = positions.iter().filter(|position| is_lasting(position.part.source));
     let text: String = others.map(line).collect();
+
     let dir = SourcesDir::of(slot).path();
     let path = dir.join(slot.instance().to_string());
     // An empty file is written too if the directory exists, since a sidecar may be waiting for it.
-    if text.is_empty() && !dir.exists() || path.exists() {
+    let is_needed = !text.is_empty() || dir.exists();
+    if !is_needed || path.exists() {
         return Ok(());
     }
+
     file::create_private_directory(&dir)?;
     let unfinished = dir.join(format!("{}{UNFINISHED_SUFFIX}", slot.instance()));
     let mut file = fs::File::create(&unfinished)?;

@@ -62,11 +62,13 @@ impl StatsFileWriter {
         if !Self::fits(text) {
             return Err(io::ErrorKind::FileTooLarge.into());
         }
+
         let is_there = |file: &Descriptor<File>| file.metadata().is_ok_and(|it| it.nlink() > 0);
         let file = match self.file.take().filter(is_there) {
             Some(file) => file,
             None => Descriptor::at(create(&self.path)?, &self.path),
         };
+
         self.writes += 1;
         let bytes = half(self.writes, text);
         let offset = self.writes % 2 * HALF_BYTES;
@@ -114,6 +116,7 @@ impl StatsFileReader {
         if length > TEXT_BYTES_MAX {
             return None;
         }
+
         let mut text = vec![0; length];
         self.0.read_exact_at(&mut text, offset + HEAD_BYTES as u64).ok()?;
         let writes = u64::from_le_bytes(*writes);
@@ -129,6 +132,7 @@ pub(super) fn remove(application_dir: &Path, instance: InstanceId) {
         // On failure the file is removed below.
         let _ = std::fs::rename(&path, ended);
     }
+
     // A leftover file is harmless, since it belongs to no slot.
     let _left = file::remove_if_exists(&path);
     if let Some(dir) = path.parent() {

@@ -35,6 +35,7 @@ impl NumberLock {
             File::open(&location.ring)
         });
         let Ok(root) = root else { return Self(None) };
+
         for _ in 0..LOCK_PAUSES_MAX {
             match root.try_lock() {
                 Ok(()) => return Self(Some(root)),
@@ -72,10 +73,12 @@ pub(super) fn choose(inventory: &Inventory, taken: impl FnOnce() -> VecSet<u32>)
             orphans.push((slot.created(), slot.worker()));
         }
     }
+
     let inherited = orphans.into_iter().filter(|(_, number)| !held.contains(number)).min();
     if let Some((_, number)) = inherited {
         return number;
     }
+
     let taken = taken();
     (0..).find(|number| !held.contains(number) && !taken.contains(number)).unwrap_or(0)
 }
@@ -91,6 +94,7 @@ pub(super) fn taken_by_other_names(
 ) -> VecSet<u32> {
     let mut taken = VecSet::new();
     let service = writer_settings::service(settings);
+
     let may_have_others = |name: &&str| *name != searcher.name || searcher.program.is_some();
     for name in scan.listing(ring).texts().filter(may_have_others).take(OTHER_NAMES_MAX) {
         for slot in scan.entries(&Location::new(ring, ring, name)) {

@@ -2,7 +2,7 @@
 //! it.
 //!
 //! Whole files are moved, which takes no space. Corrupt byte ranges are copied before their segment
-//! is reused, up to a limit.
+//! is reused, as `<segment>-<offset>.bytes`, up to a limit.
 
 use std::io;
 use std::path::{Path, PathBuf};

@@ -134,6 +134,7 @@ impl FoundSlot {
         if self.owner != Owner::Dead || self.notes.is_erased {
             return false;
         }
+
         let arena = self.orphaned_arena();
         let in_arena = arena.and_then(|arena| rings::unresolved_records(&arena, self.instance));
         let unresolved = in_arena.unwrap_or_else(|| self.notes.pending.clone());
@@ -192,6 +193,7 @@ pub(crate) fn find_of_service(
         let names = scan.names_of_service(root, service);
         locations.extend(names.iter().map(|name| Location::new(root, root, name)));
     }
+
     let mut found = Vec::new();
     for location in &locations {
         add_by_spools(&mut found, scan, location.clone(), owners);
@@ -238,6 +240,7 @@ fn add_by_rings(
         if is_excluded || found.iter().any(|slot| slot.instance == rings.instance) {
             continue;
         }
+
         let link = rings.ring_dir().join(SPOOL_DIR_FILE);
         let Ok((spool_dir, _owner)) = read_names(&link) else { continue };
         let spool_dir = seen_as_root.join(spool_dir.strip_prefix("/").unwrap_or(&spool_dir));
@@ -263,6 +266,7 @@ fn describe_as_scanned(slot: &Entry) -> FoundSlot {
     let Location { ring, name, is_current_layout, .. } = &slot.location;
     let spool_dir = slot.spool_dir();
     let ring_dir = slot.recorded_ring_dir();
+
     let lock = match slot.lock() {
         // If the spool directory is inaccessible, the ring directory's lock is checked instead.
         Err(_) if !spool_dir.is_dir() => SlotLock::probe(&ring_dir).map_err(|it| it.to_string()),
@@ -274,6 +278,7 @@ fn describe_as_scanned(slot: &Entry) -> FoundSlot {
         Ok(false) => Owner::Dead,
         Err(error) => Owner::Unknown(error),
     };
+
     let bytes = |file: &str| fs::symlink_metadata(ring_dir.join(file)).ok().map(|m| m.len());
     FoundSlot {
         name: name.clone(),

@@ -34,6 +34,7 @@ fn make_slot_of_rings(slot: &Entry) -> io::Result<()> {
         // The owner created the spool after the first check and then died.
         return Ok(());
     }
+
     write_slot_file(dir, dir, NO_OWNER, &Notes::read(&dir.join(SPOOL_DIR_FILE)))?;
     // `SPOOL_DIR_FILE` is removed after `SLOT_FILE` is written, so that one of them always makes
     // the rings discoverable.
@@ -50,6 +51,7 @@ pub(crate) fn remove_unfinished(inventory: &Inventory) {
             remove_if(&dir, |_| true);
         }
     }
+
     for slot in inventory.slots().filter(|slot| slot.is_empty()) {
         // An owner may write to the directory and die before we have the lock.
         remove_if(&slot.spool_dir(), is_empty_but_for_the_lock);

@@ -37,6 +37,7 @@ impl Scan {
         if let Some((_, known)) = all.iter().find(|(other, _)| other == location) {
             return known.clone();
         }
+
         let listing = self.listing(&location.folder(&location.spool));
         let entries = listing.instances().map(|instance| Rc::new(Entry::new(location, instance)));
         let entries = Vec::from_iter(entries);
@@ -50,8 +51,10 @@ impl Scan {
         if location.ring == location.spool {
             return Vec::new();
         }
+
         let mut spools = self.entries(location);
         spools.retain(|slot| !slot.is_empty());
+
         let rings = self.listing(&location.folder(&location.ring));
         let alone = rings.instances().filter(|ring| spools.iter().all(|it| it.instance != *ring));
         let entries = alone.map(|instance| Entry::new(location, instance));
@@ -79,10 +82,16 @@ impl Scan {
 /// not be mounted.
 pub(super) fn has_lost_its_spool(slot: &Entry) -> bool {
     let spool_dir = slot.spool_dir();
-    let recorded = || read_names(&slot.ring_dir().join(SPOOL_DIR_FILE));
+    if !is_gone(&spool_dir) && !is_empty_but_for_the_lock(&spool_dir) {
+        return false;
+    }
+
+    let Ok((recorded_dir, owner)) = read_names(&slot.ring_dir().join(SPOOL_DIR_FILE)) else {
+        return false;
+    };
     // The owner is checked because another copy of this library in this process may own the rings,
     // and the lock does not exclude that copy.
-    (is_gone(&spool_dir) || is_empty_but_for_the_lock(&spool_dir))
-        && recorded().is_ok_and(|(dir, owner)| dir == spool_dir && owner != process::token())
+    recorded_dir == spool_dir
+        && owner != process::token()
         && spool_dir.parent().is_some_and(Path::is_dir)
 }

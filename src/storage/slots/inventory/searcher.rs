@@ -57,6 +57,7 @@ impl Searcher {
         let service = self.service.as_ref()?;
         let left =
             Left { name: &slot.location.name, destination: slot.destination()?, beside: &[] };
+
         // The notes can only rule out an heir of another name, so they are rarely needed.
         if service.member(left.name).is_some_and(|it| it.adopter.takes(left.destination)) {
             return service.heir(left);
@@ -73,9 +74,11 @@ impl Searcher {
         if slot.location.name != self.name || !slot.is_orphan() {
             return false;
         }
+
         let both = self.adopter.as_ref().zip(slot.destination());
-        both.is_none_or(|(adopter, left)| {
+        let has_our_url = both.is_none_or(|(adopter, left)| {
             adopter.takes(left) || adopter.destination().shares_url(left)
-        }) && self.is_of_our_program(slot)
+        });
+        has_our_url && self.is_of_our_program(slot)
     }
 }
