@@ -1,4 +1,4 @@
-"""Renders the manual with mdBook, and checks the links of the site and the length of the manual.
+"""Renders the manual with mdBook, and checks the links of the site and the length of the guides.
 
     python3 packaging/book/build.py DIRECTORY
 

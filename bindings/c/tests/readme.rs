@@ -42,7 +42,7 @@ fn with_rust_program(source: &str) -> Terminal {
 #[test]
 fn the_cpp_program_of_the_readme_prints_what_it_shows() {
     let printed = with_c_program("shop.cpp", blocks(README, "cpp")[0]).enter("./shop");
-    assert_shown(&printed, blocks(README, "text")[1]);
+    assert_shown(&printed, blocks(README, "text")[0]);
 }
 
 #[test]

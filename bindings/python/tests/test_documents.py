@@ -49,10 +49,20 @@ def test_the_program_of_getting_started_prints_what_the_page_shows(programs):
     assert time.sub("", programs.run(program, url)) == time.sub("", shown)
 
 
-def test_the_program_of_the_main_readme_prints_what_it_shows(programs):
+def test_the_program_of_the_main_readme_prints_and_sends_what_it_shows(programs, receiver, monkeypatch):
     page = (PACKAGE.parent.parent / "README.md").read_text()
-    program, shown = re.search(r"```python\n(.*?)```\s+```text\n(.*?)```", page, re.DOTALL).groups()
-    assert programs.run(program).split(" ", 1)[1] == shown.split(" ", 1)[1]
+    program = re.search(r"```python\n(.*?)```", page, re.DOTALL)[1].replace("127.0.0.1:9092", receiver.address)
+    transcript = r"\$ python shop.py\n(.*?)\$ logdrive cat received (.*?)\n(.*?)```"
+    console, flags, stored = re.search(transcript, page, re.DOTALL).groups()
+    monkeypatch.setenv("LOGDRIVE_CLOSE_DEADLINE", "50s")
+
+    shop = programs.start(program, stderr=subprocess.STDOUT)
+    assert shop.communicate(timeout=PATIENCE_SECONDS)[0] == console
+    assert shop.returncode == 0
+
+    cat = [BINARY, "cat", receiver.folder, *flags.split()]
+    arrived = subprocess.check_output(cat, text=True, timeout=PATIENCE_SECONDS)
+    assert arrived.split(" ", 1)[1] == stored.split(" ", 1)[1]
 
 
 def test_the_example_logs_its_requests(receiver, tmp_path):
