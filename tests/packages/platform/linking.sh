@@ -36,8 +36,11 @@ rejects() {
     ! configure "$@" && grep -q 'considered but not accepted' configured || { cat configured && return 1; }
 }
 
-for wanted in '' 0.1 0.2 0.0.1...1.0 0.0.1...0.2.3; do finds logdrive "$wanted" lib/liblogdrive.so; done
-for wanted in 0.0 0.3 '0.0.1...<0.2' 0.3...1.0; do rejects logdrive "$wanted"; done
+version=0.2.3
+IFS=. read -r major minor _ <<<"$version"
+next=$major.$((minor + 1))
+for wanted in '' 0.1 0.2 0.0.1...99.0 "0.0.1...$version"; do finds logdrive "$wanted" lib/liblogdrive.so; done
+for wanted in 0.0 "$next" "0.0.1...<$major.$minor" "$next...99.0"; do rejects logdrive "$wanted"; done
 cp -al logdrive 'moved [1]'
 finds 'moved [1]' 0.1 lib/liblogdrive.so
 rm 'moved [1]'/lib/*.so*
