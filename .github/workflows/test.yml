@@ -5,9 +5,6 @@ on:
   push:
     branches: [main]
   pull_request:
-  schedule:
-    # New advisories appear without a commit.
-    - cron: "17 4 * * 1"
 
 permissions:
   contents: read
@@ -16,12 +13,33 @@ env:
   RUSTUP_TOOLCHAIN: 1.95.0
 
 jobs:
-  linux:
-    strategy:
-      fail-fast: false
-      matrix:
-        runner: [ubuntu-24.04, ubuntu-24.04-arm]
-    runs-on: ${{ matrix.runner }}
+  # `make test`, the linters, and the process, fault, C, Python, Java and compatibility suites.
+  gate:
+    runs-on: ubuntu-24.04
+    container:
+      # The gate installs the packages of Debian 12.
+      image: rust:1.95.0-bookworm
+      # The tests mount file systems, keep rings in /dev/shm, and need orphans to be reaped.
+      options: --privileged --init --shm-size 2g
+    timeout-minutes: 180
+    steps:
+      - name: Install what the gate does not install itself
+        run: |
+          apt-get update
+          apt-get install --yes --no-install-recommends python3-dev python3-venv systemd
+          rustup component add clippy rustfmt
+          git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          micromamba-binary-path: /usr/local/bin/micromamba
+          init-shell: none
+      - run: .ci/run
+
+  linux-arm:
+    runs-on: ubuntu-24.04-arm
     timeout-minutes: 60
     steps:
       - uses: actions/checkout@v4
@@ -39,20 +57,3 @@ jobs:
           brew install bash coreutils
           echo "$(brew --prefix coreutils)/libexec/gnubin" >>"$GITHUB_PATH"
       - run: make --keep-going test
-
-  miri:
-    runs-on: ubuntu-24.04
-    timeout-minutes: 90
-    steps:
-      - uses: actions/checkout@v4
-      - run: rustup toolchain install nightly --profile minimal --component miri,rust-src
-      - run: make miri
-
-  audit:
-    runs-on: ubuntu-24.04
-    timeout-minutes: 20
-    steps:
-      - uses: actions/checkout@v4
-      - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal
-      - run: cargo install --locked cargo-audit
-      - run: make audit

@@ -216,6 +216,8 @@ python-programs)
     pip_install rq==3.1.0 redis==6.4.0 scrapy==2.19.0
     ;;
 dropwizard) maven_copy io.dropwizard:dropwizard-core:5.0.0 ;;
+# actionlint checks the scripts in a workflow only if it finds shellcheck.
+actionlint) conda_install actionlint=1.7.12 shellcheck=0.11.0 ;;
 mdbook) conda_install mdbook=0.5.2 ;;
 nextest) conda_install cargo-nextest=0.9.132 ;;
 tinyproxy) apt_unpack tinyproxy-bin ;;
