@@ -6,15 +6,15 @@
 
 TEST := build-test unit smoke
 BUILD := build wheel jar
-LINT := fmt clippy features scripts shared-build host-features
+LINT := fmt clippy features scripts shared-build host-features versions
 GATE := doctest process privileged models faults exactly-once c python java compat
 # What only the full run has.
-FULL := docs book install-test image interop network loom fuzz-smoke posix c-package tracing-counts wire faults-absent darwin msrv rust-hosts aarch64 released-tests twin programs timing
+FULL := docs book workflows install-test image interop network loom asan fuzz-smoke posix c-package tracing-counts wire faults-absent darwin msrv rust-hosts aarch64 released-tests twin programs timing
 CHECKS := $(TEST) $(BUILD) $(LINT) $(GATE) $(FULL)
 TASKS := setup soak miri audit release bench bench-bindings
 
 .PHONY: help demo demo-control install uninstall test lint gate gate-tests test-all format docs-generate \
-	header-generate $(CHECKS) $(TASKS)
+	header-generate set-version $(CHECKS) $(TASKS)
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-16s %s\n", $$1, $$2 }' Makefile
@@ -74,6 +74,9 @@ $(CHECKS) $(TASKS):
 
 format: ## format the Rust code, with one import per module
 	cargo fmt --all -- --config imports_granularity=Module
+
+set-version: ## set the version in every file that has it (VERSION=1.2.3)
+	python3 packaging/version.py set "$(VERSION)"
 
 docs-generate: ## regenerate docs/configuration.md from the option table
 	LOGDRIVE_DOCS_WRITE=1 cargo test --test configuration_docs

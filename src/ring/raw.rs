@@ -213,3 +213,24 @@ pub(super) struct Mark(*mut u8);
 
 // SAFETY: it is only an address, and only the `Room` that created it writes through it.
 unsafe impl Send for Mark {}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The planted fault of `.ci/asan`: reads [`Words`] that have outlived their memory. The read
+    /// is a plain load, which the sanitizer sees only in instrumented code.
+    #[test]
+    fn child_process() {
+        if std::env::var_os("PLANT_USE_AFTER_FREE").is_none() {
+            return;
+        }
+
+        let memory = vec![AtomicU64::new(0)];
+        let words = Words(memory.as_slice());
+        drop(memory);
+
+        // Relaxed: no other thread has these words.
+        std::hint::black_box(words.as_slice()[0].load(std::sync::atomic::Ordering::Relaxed));
+    }
+}
