@@ -278,6 +278,67 @@ fn a_childs_refusal_is_still_counted_after_an_explicit_start() {
     }));
 }
 
+/// Lowers the limit on descriptors, and opens files until none is left.
+fn use_up_descriptors() -> Vec<std::fs::File> {
+    set_limit(libc::RLIMIT_NOFILE, 64);
+    std::iter::from_fn(|| std::fs::File::open("/dev/null").ok()).collect()
+}
+
+#[test]
+fn a_childs_first_record_is_kept_until_it_has_descriptors_again() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = dir.path().join("store");
+    let receiver = ReceiverProcess::start(&store, &[]);
+    let file = dir.path().join("app.log");
+    let options = format!("ring.dir={}/ring&warnings=false", dir.path().display());
+    let copy = format!("destination.copy=file://{}", file.display());
+    let client =
+        Client::open(&format!("receivers://{}/t?{options}&{copy}", receiver.address)).unwrap();
+
+    wait_for(fork(|| {
+        let held = use_up_descriptors();
+        client.log(Severity::Error, "too many open files").unwrap();
+        assert!(client.stats().arena_is_private);
+        assert!(client.flush(Duration::from_millis(50)).is_err());
+
+        drop(held);
+        support::wait::until("the rings have a file", || !client.stats().arena_is_private);
+        client.info("serving again");
+        client.clone().close(DEADLINE).unwrap().lost_total() == 0
+    }));
+
+    assert_eq!(support::cat(&[store.to_str().unwrap()]), ["too many open files", "serving again"]);
+    assert_eq!(std::fs::read_to_string(file).unwrap().lines().count(), 2);
+    support::test_env::verify(&[store]);
+}
+
+#[test]
+fn a_childs_only_record_is_reported_if_it_was_refused() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = dir.path().join("store");
+    let receiver = ReceiverProcess::start(&store, &[]);
+    let client = client(&receiver, dir.path());
+    let (warnings, writer) = std::io::pipe().unwrap();
+
+    let child = fork(|| {
+        // SAFETY: replaces this child's standard error, which nothing else uses.
+        assert_eq!(unsafe { libc::dup2(writer.as_raw_fd(), 2) }, 2);
+        set_limit(libc::RLIMIT_NOFILE, 3);
+        assert_eq!(client.log(Severity::Error, "lost"), Err(logdrive::Code::Starting));
+        set_limit(libc::RLIMIT_NOFILE, u64::MAX);
+        logdrive::internals::client::exit::end_all(&mut || true);
+        true
+    });
+    wait_for(child);
+
+    drop(writer);
+    let lines = std::io::BufRead::lines(std::io::BufReader::new(warnings));
+    let warnings = Vec::from_iter(lines.take(2).map(Result::unwrap));
+    assert!(warnings[0].contains("Too many open files"), "{warnings:?}");
+    assert!(warnings[1].contains("refused 1 record (starting)"), "{warnings:?}");
+    assert_eq!(support::test_env::refusal_reports(&[store]), 1);
+}
+
 #[test]
 fn records_in_private_rings_are_lost_only_once_the_close_has_given_up() {
     let dir = tempfile::tempdir().unwrap();

@@ -3,6 +3,8 @@
 #![allow(unsafe_code, reason = "the standard library has no setuid")]
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
+#[path = "privileged/daemons.rs"]
+mod daemons;
 mod support;
 
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
@@ -13,108 +15,7 @@ use logdrive::internals::client::Start;
 use logdrive::internals::sys::file::create_private_directory;
 use logdrive::{Client, Config, Severity};
 use support::ReceiverProcess;
-use support::process::{fork, status_of, wait_for};
-use support::test_env::slots_below;
-
-const RECORDS: u32 = 2_000;
-
-fn lines(writer: &str) -> impl Iterator<Item = String> {
-    (0..RECORDS).map(move |sequence| format!("{writer} {sequence}"))
-}
-
-/// A server starts as root, logs, and drops its privileges. After `kill -9`, the new user's next
-/// process delivers all of its records.
-#[test]
-fn records_logged_before_and_after_setuid_survive_a_kill() {
-    const USER: u32 = 65_534;
-    let dir = tempfile::tempdir().unwrap();
-    std::os::unix::fs::chown(dir.path(), Some(USER), Some(USER)).expect("this test needs root");
-    let (path, address) = (dir.path(), support::reserved_address());
-    let url = format!(
-        "receivers://{address}/forked?ring.full=block&ring.full_deadline=1m&ring.dir={}/ring",
-        path.display()
-    );
-    let start = || Client::start(&Config::from_url(&url).unwrap()).unwrap();
-    let become_user = || {
-        // SAFETY: changes this child's user, nothing else.
-        assert_eq!(unsafe { libc::setuid(USER) }, 0);
-    };
-    let killed = fork(|| {
-        let client = start();
-        lines("as-root").for_each(|line| client.log(Severity::Info, line).unwrap());
-        become_user();
-        lines("as-user").for_each(|line| client.log(Severity::Info, line).unwrap());
-        support::wait::until("all of it is in files of that user", || {
-            let stats = client.stats();
-            let is_in_files = !stats.spool_memory_mode && stats.spool_memory_bytes == 0;
-            let arenas = slots_below(&path.join("ring"))
-                .into_iter()
-                .filter(|slot| slot.join("arena").exists());
-            is_in_files && stats.spool_segments_rehomed > 0 && arenas.count() == 1
-        });
-        // SAFETY: ends this process as a crash would.
-        unsafe { libc::kill(libc::getpid(), libc::SIGKILL) == 0 }
-    });
-    assert_eq!(status_of(killed), libc::SIGKILL);
-    let store = tempfile::tempdir().unwrap();
-    let _receiver = ReceiverProcess::start_at(address, store.path(), &[]);
-    wait_for(fork(|| {
-        become_user();
-        let client = start();
-        support::wait::until("what was left is delivered", || {
-            let sender = client.stats().sender;
-            sender.adoption_done && sender.adopted_slots == 0
-        });
-        client.close(support::wait::TIMEOUT).unwrap().sender.adopted_delivered
-            == 2 * u64::from(RECORDS)
-    }));
-    let found = support::cat(&[store.path().to_str().unwrap()]);
-    assert_eq!(found, lines("as-root").chain(lines("as-user")).collect::<Vec<_>>());
-    support::test_env::verify(&[store.path().to_owned()]);
-}
-
-#[test]
-fn a_change_of_user_is_no_spool_failure_and_leaves_no_marker() {
-    const USER: u32 = 65_534;
-    for has_backlog in [false, true] {
-        let dir = tempfile::tempdir().unwrap();
-        std::os::unix::fs::chown(dir.path(), Some(USER), Some(USER)).expect("this test needs root");
-        let name = format!("daemon-{}", std::process::id());
-        let options = format!("name={name}&ring.dir={}/ring", dir.path().display());
-        let url = format!("receivers://{}/app?{options}", support::reserved_address());
-        let markers = |user: u32| {
-            let files = std::fs::read_dir(format!("/var/tmp/logdrive-{user}/shadows"));
-            let paths = files.into_iter().flatten().map(|file| file.unwrap().path());
-            Vec::from_iter(paths.filter(|path| path.to_str().unwrap().contains(&name)))
-        };
-        let child = fork(|| {
-            let client = Client::start(&Config::from_url(&url).unwrap()).unwrap();
-            if has_backlog {
-                client.info("as root");
-                support::wait::until("root has a marker", || !markers(0).is_empty());
-            }
-            // SAFETY: changes this child's user, nothing else.
-            assert_eq!(unsafe { libc::setuid(USER) }, 0);
-            client.info("as the user");
-            support::wait::until("the spool has moved", || {
-                let stats = client.stats();
-                assert!(!stats.spool_memory_mode);
-                let arenas = slots_below(&dir.path().join("ring")).into_iter();
-                let mut arenas = arenas.flat_map(|slot| slot.join("arena").metadata());
-                stats.spool_segments_rehomed > 0 && arenas.any(|arena| arena.uid() == USER)
-            });
-            client.clone().close(std::time::Duration::from_secs(2)).unwrap_err();
-            client.stats().spool_memory_entries == 0
-        });
-        let status = status_of(child);
-        let of_root = Vec::from_iter(markers(0).iter().map(|it| std::fs::read(it).unwrap()));
-        for marker in [markers(0), markers(USER)].concat() {
-            std::fs::remove_file(marker).unwrap();
-        }
-        assert_eq!(status, 0);
-        assert!(of_root.iter().all(Vec::is_empty), "only an empty marker shows no loss");
-    }
-}
+use support::process::{fork, wait_for};
 
 #[test]
 fn a_worker_that_may_not_write_to_roots_ring_directory_keeps_its_records_in_its_own() {

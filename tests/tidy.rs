@@ -129,6 +129,7 @@ const UNSAFE_IN: &[&str] = &[
     "tests/end_to_end/signals.rs",
     "tests/fork.rs",
     "tests/privileged.rs",
+    "tests/privileged/daemons.rs",
     "tests/support/process.rs",
     "tests/support/counters.rs",
     "tests/faults/exit.rs",

@@ -66,6 +66,7 @@ const FIRST_STREAM: StreamId = StreamId(0);
 /// the next process with the same `name` delivers any remaining records.
 ///
 /// A forked child can keep using the client. Its first record creates its own files and threads.
+/// After `setuid`, the client continues in a new run of that user, and its statistics restart.
 ///
 /// ```no_run
 /// let log = logdrive::Client::open("file:///var/log/shop/app.log?name=shop")?;
@@ -704,6 +705,34 @@ impl Client {
         Arc::ptr_eq(&self.shared, &other.shared)
     }
 
+    /// Starts the client in this process now, and reopens its log files.
+    ///
+    /// Call it in a worker once that has dropped its privileges. The worker then delivers what
+    /// crashed workers have left, even if it never logs, and its first record needs no new file or
+    /// thread. Call it in a privileged master after a log rotation: it creates the missing files,
+    /// and its workers follow even if they may not open them.
+    ///
+    /// It waits up to a second for the last lines of crashed processes, but never for a server. It
+    /// is not async-signal-safe.
+    ///
+    /// ```
+    /// # let dir = tempfile::tempdir()?;
+    /// # let path = dir.path().join("app.log");
+    /// # let url = format!("file://{}?ring.dir={}/rings", path.display(), dir.path().display());
+    /// let log = logdrive::Client::open(&url)?;
+    /// log.reopen()?;
+    /// assert!(path.exists());
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    ///
+    /// # Errors
+    ///
+    /// `Io` if the client cannot start or a log file cannot be opened, `Starting` if no thread can
+    /// be created, or `Closed`.
+    pub fn reopen(&self) -> Result<(), Error> {
+        self.fork_chain().reopen()
+    }
+
     /// Continues under a new instance ID, as a forked child does.
     ///
     /// Call this in each copy of a process that was restored from a snapshot (CRaC, Lambda
@@ -806,13 +835,18 @@ impl Client {
     /// For bindings that use `Config::poll_warnings`: removes and returns the pending warnings.
     #[doc(hidden)]
     pub fn take_warnings(&self) -> Vec<Warning> {
-        let Some(telemetry) = self.telemetry() else { return Vec::new() };
         if self.process().is_some_and(|process| !process.registry().arena().is_closed()) {
             for destination in self.all_telemetry() {
                 destination.warn(Check::Periodic);
             }
         }
-        telemetry.warnings.take()
+
+        // The run before a change of user may still be delivering.
+        let mut warnings = Vec::new();
+        for pipeline in self.fork_chain().processes().filter_map(ProcessState::pipeline) {
+            warnings.extend(pipeline.telemetry().warnings.take());
+        }
+        warnings
     }
 
     /// Disables loss reports for records refused for these `reasons`, for a caller that retries

@@ -24,11 +24,32 @@ use crate::ring::Arena;
 use crate::stats::Counters;
 use crate::storage::slots::{Slot, SlotDirs};
 use crate::storage::spool;
+use crate::sys::fs::descriptor;
 use crate::sys::signal::signal_handlers;
 
 /// The limit on sent but unacknowledged bytes if the spool is read with `pread` instead of being
 /// mapped. Each batch in flight is then a copy on the heap.
 const COPIED_BYTES_MAX: u64 = 8 << 20;
+
+/// What a start does in a process that has used up its file descriptors.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Descriptors {
+    /// It fails, and the caller sees the error.
+    Required,
+    /// It keeps the records in memory until there are some. A log call has nobody to tell, and its
+    /// record is often about that very shortage.
+    Awaited,
+}
+
+impl Descriptors {
+    fn new_poller(self) -> Result<Poller, StartError> {
+        match Poller::new() {
+            Ok(poller) => Ok(poller),
+            Err(_) if self == Self::Awaited && descriptor::are_used_up() => Ok(Poller::unopened()),
+            Err(error) => Err(StartError::io("watch sockets")(error)),
+        }
+    }
+}
 
 /// The resources whose creation can fail: the slot, the spool, the poller and the credentials.
 pub(crate) struct Stores {
@@ -56,6 +77,7 @@ impl Stores {
     pub(crate) fn make<T>(
         slot_dirs: &SlotDirs,
         settings: &Settings,
+        descriptors: Descriptors,
         add: impl FnOnce(&Slot, Option<TmpfsBudget>) -> Result<T, StartError>,
     ) -> Result<(Self, T), StartError> {
         if settings.spool.sigbus_guard {
@@ -64,7 +86,7 @@ impl Stores {
 
         let slot = slot_dirs.create()?;
         let fill = || {
-            let poller = Poller::new().map_err(StartError::io("watch sockets"))?;
+            let poller = descriptors.new_poller()?;
             let credentials = CredentialReloader::start(settings, poller.waker())?;
             let share = TmpfsBudget::of(slot.spool_dir());
             let options = prepare::spool_options_within(share, &slot, settings);

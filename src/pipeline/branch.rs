@@ -4,7 +4,7 @@ use std::sync::{Arc, Weak};
 
 use crate::config::{Settings, SpoolFull};
 use crate::pipeline::StartError;
-use crate::pipeline::assembly::Stores;
+use crate::pipeline::assembly::{Descriptors, Stores};
 use crate::pipeline::batcher::backpressure::Backpressure;
 use crate::pipeline::batcher::durability::DurabilityWarnings;
 use crate::pipeline::batcher::source::{RecordSource, Rings};
@@ -67,6 +67,7 @@ impl Prepared {
         pid: Option<u32>,
         local_output: Option<Arc<LocalOutput>>,
         scan: &mut Scan,
+        descriptors: Descriptors,
         add: &mut AddFiles<'_>,
     ) -> Result<Self, StartError> {
         let slot_dirs = SlotDirs::of(&settings).with_former_names(scan);
@@ -78,7 +79,7 @@ impl Prepared {
 
         let topic_metadata = prepare::topic_metadata(&settings);
         let encoder = Box::new(Encoder::new(settings.clone(), topic_metadata.clone(), pid)?);
-        let (stores, ()) = Stores::make(&slot_dirs, &settings, add)?;
+        let (stores, ()) = Stores::make(&slot_dirs, &settings, descriptors, add)?;
         let has_orphans = !was_vacant && slot_dirs.inventory(scan).has_orphans();
 
         let tracker = FlushTracker::default();

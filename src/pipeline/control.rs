@@ -91,6 +91,10 @@ pub(crate) trait Controlled: Send + Sync + RefUnwindSafe {
     /// Logs `text` as a WARN record, regardless of the level and without blocking. Returns whether
     /// the rings had room for it.
     fn log_change(&self, text: &str) -> bool;
+
+    /// Begins another run if the present one has lost access to its files, and ends the previous
+    /// one once it has delivered its records.
+    fn maintain_runs(&self);
 }
 
 /// Polls the control file, in which commands such as `logdrive level` leave requests for running
@@ -170,10 +174,6 @@ impl ControlPoller {
             dumped_until: uptime::now(),
             dump: None,
         }
-    }
-
-    pub(super) fn move_to(&mut self, slot_dirs: &SlotDirs) {
-        self.path = slot_dirs.control_file();
     }
 
     /// Returns whether a change is so recent that its effect should be published without delay.

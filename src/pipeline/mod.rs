@@ -17,6 +17,9 @@
 //! Records that are undelivered at shutdown or after a crash stay in the slot, and the next process
 //! with the same name recovers them.
 //!
+//! A pipeline is one run, and has one user. If the process changes users, another pipeline takes
+//! the new records, and the old one becomes its *predecessor* (`predecessor`).
+//!
 //! The files of this folder, with `threads`, `stop` and `telemetry`, start, flush, stop and observe
 //! a [`Pipeline`]. The stages are in private folders, and other code sees only what this file
 //! exports from them. Each stage may use those below it:
@@ -35,6 +38,7 @@
 use std::io;
 use std::path::PathBuf;
 use std::sync::{Arc, Weak};
+use std::time::Duration;
 
 use thiserror::Error;
 
@@ -47,9 +51,10 @@ use crate::pipeline::credentials::CredentialsError;
 use crate::pipeline::flush::Flusher;
 use crate::pipeline::log_files::LogFiles;
 pub(crate) use crate::pipeline::log_files::{HeldLogFiles, rotate_on_open};
+pub(crate) use crate::pipeline::predecessor::Predecessor;
 use crate::pipeline::shared::prepare;
 use crate::pipeline::shared::warnings::Warnings;
-use crate::pipeline::stop::{Stopping, StoppingDestination};
+use crate::pipeline::stop::Stopping;
 use crate::pipeline::telemetry::Telemetry;
 use crate::primitives::clock::Clock;
 use crate::primitives::ids::InstanceId;
@@ -59,6 +64,7 @@ use crate::stats::Snapshot;
 use crate::storage::slots;
 use crate::storage::slots::{Scan, SlotDirs, SlotError};
 use crate::storage::spool::SpoolError;
+use crate::sys::fs::descriptor;
 use crate::sys::memory::mapping::Mapping;
 use crate::sys::signal::signals;
 
@@ -73,6 +79,7 @@ mod encode;
 pub(crate) mod flush;
 mod log_files;
 mod losses;
+mod predecessor;
 mod recovery;
 pub(crate) mod relay;
 mod sender;
@@ -81,6 +88,7 @@ pub(crate) mod stop;
 pub(crate) mod telemetry;
 mod threads;
 
+pub(crate) use crate::pipeline::assembly::Descriptors;
 pub(crate) use crate::pipeline::batcher::source;
 pub(crate) use crate::pipeline::direct::{DirectWriter, Outcome as DirectOutcome, Switch};
 pub(crate) use crate::pipeline::recovery::survey;
@@ -137,6 +145,26 @@ pub(crate) struct Pipeline {
     /// The threads and statistics of each destination. The first is the *main destination*, the one
     /// that the client's own URL names.
     branches: Vec<Branch>,
+    /// Whether the rings have no file, because the process had used up its descriptors.
+    lacks_descriptors: bool,
+    predecessor: Option<Predecessor>,
+}
+
+/// What a pipeline starts with, besides its settings.
+pub(crate) struct StartOptions {
+    /// Sources of records besides the rings, such as a sidecar's files. They feed the main
+    /// destination.
+    pub(crate) others: Vec<Box<dyn RecordSource>>,
+    pub(crate) descriptors: Descriptors,
+    /// The run that the new one replaces.
+    pub(crate) predecessor: Option<Predecessor>,
+}
+
+impl StartOptions {
+    /// Describes a pipeline that has only its rings, and replaces none.
+    pub(crate) fn new(descriptors: Descriptors) -> Self {
+        Self { others: Vec::new(), descriptors, predecessor: None }
+    }
 }
 
 /// Rejects configured directories and log files that can never be used.
@@ -181,6 +209,7 @@ fn prepare_branches(
     clock: Clock,
     pid: Option<u32>,
     mut scan: Scan,
+    descriptors: Descriptors,
 ) -> Result<(Vec<Prepared>, Arena, ring::Options), StartError> {
     let settings = &direct.settings;
     let has_direct_writes = settings.has_direct_writes();
@@ -194,6 +223,7 @@ fn prepare_branches(
             pid,
             direct.output(index),
             &mut scan,
+            descriptors,
             &mut |slot, share| {
                 if index == 0 {
                     let destination_info = |it: &Prepared| {
@@ -225,9 +255,8 @@ impl Pipeline {
     /// Creates the slots, the arena and the spools. It accesses the disk, but not the network, and
     /// a failure leaves no files behind.
     ///
-    /// `others` are sources of records besides the rings, such as a sidecar's files, and feed the
-    /// main destination. The background threads start immediately if there are such sources or
-    /// orphans to adopt. Otherwise the first record starts them (see `threads`).
+    /// The background threads start immediately if there are other sources or orphans to adopt.
+    /// Otherwise the first record starts them (see `threads`).
     ///
     /// `direct` has the settings and the local outputs, and `former_roots` is the result of
     /// [`survey::at_open`].
@@ -235,13 +264,25 @@ impl Pipeline {
         direct: &DirectWriter,
         clock: Clock,
         former_roots: &[PathBuf],
-        others: Vec<Box<dyn RecordSource>>,
+        options: StartOptions,
     ) -> Result<Self, StartError> {
         let _held_back = signals::block_file_size_signal();
-        let pipeline = Self::build(direct, clock, former_roots, others)?;
-        for branch in pipeline.branches.iter().filter(|branch| branch.starts_now) {
-            // If the threads cannot be started now, the first record tries again.
-            let _tried_again = branch.threads.start();
+        let mut pipeline = Self::build(direct, clock, former_roots, options)?;
+
+        // A successor's batcher ends the predecessor, even if no further record comes.
+        let is_successor = pipeline.predecessor.is_some();
+        let mut started = Ok(());
+        for branch in pipeline.branches.iter().filter(|branch| branch.starts_now || is_successor) {
+            started = started.and(branch.threads.start());
+        }
+
+        // Any other pipeline tries again at its first record.
+        if is_successor && let Err(error) = started {
+            pipeline.predecessor = None;
+            if let Some(stopping) = pipeline.begin_stop() {
+                stopping.finish(Duration::ZERO);
+            }
+            return Err(StartError::io("start a thread")(error));
         }
         Ok(pipeline)
     }
@@ -250,8 +291,8 @@ impl Pipeline {
     #[cfg(all(test, feature = "receiver"))]
     pub(crate) fn stepped(settings: Arc<Settings>, clock: Clock) -> (Arc<Arena>, Vec<Stepped>) {
         let direct = DirectWriter::new(settings, clock);
-        let pipeline =
-            Self::build(&direct, clock, &[], Vec::new()).expect("the directories are usable");
+        let pipeline = Self::build(&direct, clock, &[], StartOptions::new(Descriptors::Required))
+            .expect("the directories are usable");
         let stepped = pipeline.branches.iter().map(Stepped::new).collect();
         (pipeline.telemetry().arena, stepped)
     }
@@ -260,15 +301,19 @@ impl Pipeline {
         direct: &DirectWriter,
         clock: Clock,
         former_roots: &[PathBuf],
-        mut others: Vec<Box<dyn RecordSource>>,
+        options: StartOptions,
     ) -> Result<Self, StartError> {
+        let StartOptions { mut others, descriptors, predecessor } = options;
         let settings = direct.settings.clone();
         // Records from other sources were not logged by this process.
         let pid = others.is_empty().then(std::process::id);
         let scan = Scan::default();
         let of_earlier_runs = survey::new_warnings(&settings, former_roots, &scan);
-        let (mut prepared, arena, options) = prepare_branches(direct, clock, pid, scan)?;
+        let (mut prepared, arena, options) =
+            prepare_branches(direct, clock, pid, scan, descriptors)?;
+        let lacks_descriptors = arena.is_private() && descriptor::are_used_up();
         let arena = Arc::new(arena);
+
         let main = prepared[0].shared.clone();
         // All destinations share one event thread and one warning thread.
         for branch in &mut prepared {
@@ -276,10 +321,12 @@ impl Pipeline {
         }
         let warnings = Warnings::new(&settings, main.counters);
         warnings.extend(of_earlier_runs);
+
         let contexts = Vec::from_iter(prepared.iter().map(|it| it.shared.clone()));
         let log_files = LogFiles::open(&settings, &contexts);
         let paths = prepared.iter().map(|it| (it.shared.clone(), it.stores.slot.arena_path()));
         let rings = Rings::open(arena.clone(), options, clock, paths.collect());
+
         let mut branches = Vec::new();
         let registry = Arc::new_cyclic(|registry| {
             branches.extend(prepared.into_iter().zip(rings).map(|(prepared, rings)| {
@@ -288,7 +335,11 @@ impl Pipeline {
             }));
             let threads = Vec::from_iter(branches.iter().map(|branch| branch.threads.clone()));
             let first = arena.clone();
+            let earlier_lines = predecessor.as_ref().map(Predecessor::flusher);
             let starter = Box::new(move || {
+                if let Some(flusher) = &earlier_lines {
+                    flusher.flush_before_successor();
+                }
                 log_files.on_record();
                 if threads.iter().all(|threads| threads.are_unstarted()) {
                     // The first record may come long after the arena's creation, when the error in
@@ -300,7 +351,31 @@ impl Pipeline {
             });
             Registry::with_starter(arena, starter)
         });
-        Ok(Self { registry, branches })
+        Ok(Self { registry, branches, lacks_descriptors, predecessor })
+    }
+
+    pub(crate) fn lacks_descriptors(&self) -> bool {
+        self.lacks_descriptors
+    }
+
+    /// Notes that the run continues as the present user, so that it warns once it needs more files.
+    pub(crate) fn accept_user(&self) {
+        for branch in &self.branches {
+            branch.telemetry.accept_user();
+        }
+    }
+
+    /// Returns a handle through which a successor flushes and ends this run. Returns `None` while
+    /// this run has a predecessor itself.
+    pub(crate) fn as_predecessor(&self) -> Option<Predecessor> {
+        let new = || Predecessor::new(self.registry.clone(), self.branches.clone());
+        self.predecessor.is_none().then(new)
+    }
+
+    /// Begins the stop of the predecessor, if it has delivered everything. The caller must then run
+    /// [`Stopping::finish`].
+    pub(crate) fn stop_drained_predecessor(&mut self) -> Option<Stopping> {
+        self.predecessor.take_if(Predecessor::poll_drained)?.begin_stop()
     }
 
     /// Returns the registry that gives each thread its ring.
@@ -322,7 +397,7 @@ impl Pipeline {
 
     /// Creates the handle through which callers flush the pipeline without holding its lock.
     pub(crate) fn flusher(&self) -> Arc<Flusher> {
-        Flusher::new(self.branches[0].telemetry.shared.clock, &self.branches)
+        Flusher::new(&self.branches, self.predecessor.as_ref().map_or(&[], Predecessor::branches))
     }
 
     /// Requests a scan for orphans, such as child processes that have exited since the last scan.
@@ -348,19 +423,10 @@ impl Pipeline {
     /// Starts refusing records. The caller must then run [`Stopping::finish`], which blocks.
     /// Returns `None` if the pipeline is already stopping.
     pub(crate) fn begin_stop(&mut self) -> Option<Stopping> {
-        self.registry.close();
-        let mut destinations = Vec::new();
-        for Branch { telemetry, threads, .. } in &self.branches {
-            let (batcher, sender) = threads.stop()?;
-            let telemetry = telemetry.clone();
-            destinations.push(StoppingDestination {
-                batcher,
-                sender,
-                telemetry,
-                is_resolved: false,
-            });
-        }
-        Some(Stopping { destinations, main: self.telemetry() })
+        let mut stopping = Stopping::begin(&self.registry, &self.branches)?;
+        stopping.predecessor =
+            self.predecessor.take().and_then(Predecessor::begin_stop).map(Box::new);
+        Some(stopping)
     }
 
     /// Returns a handle to the statistics and warnings of the client's first destination. The

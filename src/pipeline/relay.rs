@@ -20,7 +20,7 @@ use crate::batch::{HEADER_BYTES, Header};
 use crate::config::Settings;
 use crate::pipeline;
 use crate::pipeline::StartError;
-use crate::pipeline::assembly::Stores;
+use crate::pipeline::assembly::{Descriptors, Stores};
 use crate::pipeline::losses::ends::Ends;
 pub(crate) use crate::pipeline::sender::RejectionMode;
 use crate::pipeline::sender::Sender;
@@ -201,7 +201,8 @@ impl Relay {
         let ring_dir = settings.ring.dir.as_deref().or(spool_dir);
         let slot_dirs = SlotDirs::new(ring_dir, spool_dir, &settings.client.name);
         let slot_dirs = slot_dirs.of_destination(&settings);
-        let (stores, ()) = Stores::make(&slot_dirs, &settings, |_slot, _share| Ok(()))?;
+        let (stores, ()) =
+            Stores::make(&slot_dirs, &settings, Descriptors::Required, |_slot, _share| Ok(()))?;
 
         let flush_tracker = FlushTracker::watched_by(Box::new(on_progress));
         let topic_metadata = prepare::topic_metadata(&settings);

@@ -19,6 +19,7 @@ pub fn signal(pid: u32, name: &str) {
         "KILL" => libc::SIGKILL,
         "STOP" => libc::SIGSTOP,
         "TERM" => libc::SIGTERM,
+        "USR1" => libc::SIGUSR1,
         other => panic!("unknown signal {other}"),
     };
     // SAFETY: kill takes two integers and accesses no memory.

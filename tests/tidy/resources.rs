@@ -20,7 +20,7 @@ const THREADS: &[(&str, &str)] = &[
     ("discover", "looks up a destination's servers"),
     ("enc", "encodes and compresses request bodies"),
     ("event", "calls the application's event callback"),
-    ("exit", "runs the exit for a thread that may be in a signal handler"),
+    ("exit", "runs the exit for a thread that may be in a signal handler, or that has ended"),
     ("flush", "completes asynchronous flushes"),
     ("gzip", "compresses rotated log files"),
     ("idle", "does the periodic work of local outputs without records"),

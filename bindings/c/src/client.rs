@@ -191,6 +191,33 @@ pub extern "C" fn logdrive_dump(client: *mut ClientHandle) -> i32 {
     guard::blocking(|| handles::client(client).map(|open| open.dump()))
 }
 
+/// Starts the client in this process now, and reopens its log files.
+///
+/// Call it in a worker once that has dropped its privileges. The worker then delivers what crashed
+/// workers have left, even if it never logs, and its first record needs no new file or thread. Call
+/// it in a privileged master after a log rotation: it creates the missing files, and its workers
+/// follow even if they may not open them.
+///
+/// It waits up to a second for the last lines of crashed processes, but never for a server. It is
+/// not async-signal-safe. On failure, `error` (optional) receives the reason, and the client stays
+/// open.
+///
+/// # Safety
+/// `error` has `error_size` bytes.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn logdrive_reopen(
+    client: *mut ClientHandle,
+    error: *mut c_char,
+    error_size: usize,
+) -> i32 {
+    guard::blocking(|| {
+        // SAFETY: promised by the caller.
+        let report = unsafe { TextBuffer::new(error, error_size) };
+        let open = handles::client(client).map_err(Error::from);
+        report.report(open.and_then(|open| open.reopen()))
+    })
+}
+
 /// Continues under a new instance ID.
 ///
 /// Call it in each copy of a process that was restored from a snapshot, before that copy logs.

@@ -6,6 +6,7 @@ mod support;
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
+use std::os::unix::process::ExitStatusExt;
 use std::process::{Command, Stdio};
 
 use support::{Checker, Receiver};
@@ -285,6 +286,40 @@ fn refused_records_are_reported_although_no_thread_can_be_started() {
     let warnings = String::from_utf8(output.stderr).unwrap();
     assert!(output.status.success(), "{warnings}");
     assert!(warnings.contains("logdrive: refused 1 record (starting)"), "{warnings}");
+}
+
+#[test]
+fn the_process_exits_once_the_applications_last_thread_has_left() {
+    let dir = tempfile::tempdir().unwrap();
+    let program = support::compile("c/last_thread.c", &[], dir.path());
+    for (way, records) in [("leaves", 1), ("has_another", 2)] {
+        let receiver = Receiver::start();
+        let printed = support::succeed(Command::new(&program).args([&receiver.url(), way]));
+        assert_eq!(printed, "exited\n", "{way}");
+        assert_eq!(receiver.verified(), records, "{way}");
+    }
+}
+
+#[test]
+fn the_process_dies_once_a_filter_has_killed_the_applications_last_thread() {
+    let receiver = Receiver::start();
+    let program = support::compile("c/last_thread.c", &[], receiver.path());
+    let output = support::run(Command::new(program).args([&receiver.url(), "is_killed"]));
+    assert_eq!(output.status.signal(), Some(libc::SIGSYS), "{output:?}");
+    assert!(output.stdout.is_empty(), "no exit handler runs: {output:?}");
+}
+
+#[test]
+fn a_warning_reaches_a_redirected_standard_error_but_not_a_reused_descriptor() {
+    let mut receiver = Receiver::start();
+    receiver.kill();
+    let program = support::compile("c/reused_stderr.c", &[], receiver.path());
+    for way in ["file", "journal", "socket", "reload", "log"] {
+        let dir = tempfile::tempdir().unwrap();
+        let url = format!("{}&name={way}", receiver.url());
+        let bytes = support::succeed(Command::new(&program).arg(url).arg(dir.path()).arg(way));
+        assert_eq!(bytes.trim() != "0", way == "log", "{way}: {bytes} bytes");
+    }
 }
 
 #[test]

@@ -14,6 +14,7 @@ use transcript::{Terminal, assert_shown, blocks};
 const README: &str = include_str!("../../../README.md");
 const GUIDE: &str = include_str!("../README.md");
 const GETTING_STARTED: &str = include_str!("../../../docs/getting-started.md");
+const DAEMON: &str = include_str!("../../../examples/c/daemon.c");
 const HEADER: &str = include_str!("../../../include/logdrive.h");
 
 /// Returns a terminal in which `./shop` is the C or C++ program `source`.
@@ -47,12 +48,25 @@ fn the_cpp_program_of_the_readme_prints_what_it_shows() {
 
 #[test]
 fn the_c_program_of_the_guide_logs_its_lines() {
-    let source = blocks(GUIDE, "c")[0].replace("receivers://127.0.0.1:9092/hello", "stdout://");
+    let program = blocks(GUIDE, "c").into_iter().find(|block| block.contains("int main")).unwrap();
+    let source = program.replace("receivers://127.0.0.1:9092/hello", "stdout://");
     assert_shown(
         &with_c_program("shop.c", &source).enter("./shop"),
         "2026-12-27T05:31:08.373Z INFO hello from C ...\n\
          2026-12-27T05:31:08.373Z WARN with attributes ...",
     );
+}
+
+/// `tests/privileged.rs` runs that program.
+#[test]
+fn the_guides_log_function_is_that_of_the_example() {
+    let (_, section) = GUIDE.split_once("## A program with its own log function").unwrap();
+    let (section, _) = section.split_once("\n## ").unwrap();
+    let excerpts = blocks(section, "c");
+    assert!(excerpts.len() > 3, "{excerpts:?}");
+    for excerpt in excerpts {
+        assert!(DAEMON.contains(excerpt), "{excerpt}");
+    }
 }
 
 #[test]

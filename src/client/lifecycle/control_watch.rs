@@ -12,7 +12,8 @@ use std::time::Duration;
 
 use crate::client::lifecycle::exit_flag;
 use crate::client::lifecycle::owner::Owner;
-use crate::primitives::own_thread;
+use crate::primitives::{clock, own_thread};
+use crate::sys::process::last_thread;
 use crate::sys::process::per_process::PerProcess;
 use crate::sys::signal::signals;
 use crate::sys::sync::mutex::Mutex;
@@ -65,6 +66,7 @@ fn run(client: &Weak<dyn Owner>, is_stopped: &AtomicBool) {
         let client = client.upgrade().filter(|_| !is_stopped.load(Ordering::Relaxed));
         let Some(client) = client.filter(|it| !it.is_closed()) else { return };
         client.poll_control();
+        last_thread::check(clock::monotonic_nanos());
         has_threads = client.has_threads();
         if has_threads && !client.has_blocking_framework() {
             return;

@@ -5,8 +5,8 @@
 //!
 //! A process that ends without a crash signal within half a second of such a fork gets no crash
 //! report. If the child has no writable directory, its rings do not survive a crash, and only
-//! `flush_on_signal` saves its last lines. If its new user may not write to `ring.dir`, the rings
-//! move to that user's default directory.
+//! `flush_on_signal` saves its last lines. If its new user may not write to `ring.dir`, it uses
+//! that user's default directory.
 
 use std::panic::catch_unwind;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};

@@ -285,6 +285,7 @@ fn flush(
 fn request_flush(client: &dyn OpenClient) -> Option<FlushRequest> {
     client.begin_exit();
     client.fork_chain().start_for_orphans();
+    client.fork_chain().start_for_refusals();
     client.fork_chain().leave_redo_logs();
     let process = client.fork_chain().running()?;
     let flusher = process.flusher().filter(|flusher| !flusher.is_stopped())?;
@@ -399,7 +400,7 @@ fn flush_and_end(go_on: &mut dyn FnMut() -> bool) {
         return warn_of_late_records(&clients);
     }
     for chain in clients.iter().map(|client| client.fork_chain()) {
-        let processes = chain.retiring().chain(chain.running());
+        let processes = chain.retiring().chain(chain.processes());
         for pipeline in processes.filter_map(ProcessState::pipeline) {
             pipeline.telemetry().warnings.use_stderr();
         }

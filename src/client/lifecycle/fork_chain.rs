@@ -7,7 +7,8 @@
 //!
 //! Each pipeline is a node in a chain. A record that finds no running node of its process appends
 //! one. That covers a client that was opened lazily, a forked child, and a record that is logged
-//! after the exit handler has ended the pipeline. Renewing the identity also appends a node.
+//! after the exit handler has ended the pipeline. Renewing the identity also appends a node,
+//! and so does a change of user, because a run has only one.
 //!
 //! Invariants: a node is used only in the process that created it, and nothing that belongs to
 //! another process is freed, sent or unlocked.
@@ -29,13 +30,18 @@ use crate::outputs::local::OpenLock;
 use crate::pipeline;
 use crate::pipeline::flush::Occasion;
 use crate::pipeline::source::RecordSource;
-use crate::pipeline::{DirectWriter, HeldLogFiles, Pipeline, StartError, survey};
+use crate::pipeline::{
+    Descriptors, DirectWriter, HeldLogFiles, Pipeline, StartError, StartOptions, survey,
+};
 use crate::primitives::clock::Clock;
 use crate::primitives::error::{Code, Error};
 use crate::primitives::ids::StreamId;
+use crate::primitives::warning::WarningSink;
 use crate::ring::{Arena, DumpCause, Refusal};
+use crate::stats::health::records;
 use crate::stats::{Snapshot, add_count};
 use crate::storage::slots;
+use crate::sys::errno;
 use crate::sys::fs::file_id::FileId;
 use crate::sys::fs::{file, stderr};
 use crate::sys::process::fork;
@@ -53,6 +59,9 @@ const START_POLL_INTERVAL: Duration = Duration::from_micros(200);
 const START_DELAY: Duration = Duration::from_secs(1);
 /// How often a process without threads looks for what its children have left.
 const CHILDREN_INTERVAL: Duration = Duration::from_secs(1);
+/// How often a client replaces its run by itself. Each run keeps some memory, and a program may
+/// switch its effective user for every request.
+const REPLACEMENTS_MAX: usize = 16;
 /// The least time that a close gets after the local outputs have used up `close.deadline`.
 const STOP_TIME_MIN: Duration = Duration::from_secs(1);
 
@@ -61,14 +70,16 @@ const DEATH_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A flag in the owner of a node that was replaced when the client took a new instance ID.
 const RETIRED: u64 = 1 << 62;
-/// A flag in the owner of a node that the exit handler has ended. Such a node takes no records, but
-/// its statistics still count.
+/// A flag in the owner of a node that the exit handler has ended, or that another run has replaced.
+/// Such a node takes no records, but its losses still count.
 const ENDED: u64 = 1 << 63;
 
 struct Node {
     /// The fork generation of the process that uses this node, and possibly the flag [`RETIRED`] or
     /// [`ENDED`].
     owner: AtomicU64,
+    /// Whether a log call has used the node.
+    is_used: AtomicBool,
     process: ProcessState,
     next: Link,
 }
@@ -90,6 +101,8 @@ struct Link {
     refused_as_starting: AtomicU64,
     /// How many of those calls a thread has begun to add to the arena.
     moved_refusals: AtomicU64,
+    /// How many of them a close or exit has tried to report.
+    reported_refusals: AtomicU64,
     /// The number of calls that were refused because the client was closed before it had a node.
     refused_as_closed: AtomicU64,
 }
@@ -108,6 +121,13 @@ impl Link {
                 node.process.registry().arena().count_refused_without_ring(Refusal::Starting);
             }
         }
+    }
+
+    /// Returns how many calls were refused as starting since the last call.
+    fn take_unreported_refusals(&self) -> u64 {
+        // Relaxed, both: statistics.
+        let total = self.refused_as_starting.load(Ordering::Relaxed);
+        total.saturating_sub(self.reported_refusals.swap(total, Ordering::Relaxed))
     }
 
     /// Returns the numbers of calls that were refused while this link had no node, by reason.
@@ -161,7 +181,8 @@ pub(crate) struct ForkChain {
 
 impl Node {
     fn new(process: ProcessState) -> Box<Self> {
-        Box::new(Self { owner: AtomicU64::new(fork::generation()), process, next: Link::default() })
+        let owner = AtomicU64::new(fork::generation());
+        Box::new(Self { owner, is_used: AtomicBool::new(false), process, next: Link::default() })
     }
 
     #[inline(always)]
@@ -190,6 +211,7 @@ impl ForkChain {
     }
 
     fn unstarted(settings: Arc<Settings>) -> Self {
+        stderr::note_at_open();
         Self {
             clock: Clock::start(),
             first: Link::default(),
@@ -219,7 +241,8 @@ impl ForkChain {
         stderr::occupy_closed_streams();
         let create = || DirectWriter::new(chain.settings.clone(), chain.clock);
         let direct = chain.first.direct_writers.get_or_create(create);
-        let pipeline = Pipeline::start(direct, chain.clock, &chain.former_roots, others)?;
+        let options = StartOptions { others, ..StartOptions::new(Descriptors::Required) };
+        let pipeline = Pipeline::start(direct, chain.clock, &chain.former_roots, options)?;
         chain.append(&chain.first, ProcessState::new(pipeline, direct.clone()));
         Ok(chain)
     }
@@ -331,9 +354,25 @@ impl ForkChain {
     #[inline(always)]
     pub(crate) fn process_for_record(&self) -> Result<&ProcessState, Code> {
         match self.find_running() {
-            Ok(node) => Ok(&node.process),
+            // Relaxed: the flag only saves checks.
+            Ok(node) if node.is_used.load(Ordering::Relaxed) => Ok(&node.process),
+            Ok(node) => self.process_for_first_record(node),
             Err(end) => self.start_for_record(end),
         }
+    }
+
+    /// The process may have changed users since `node` was created, with no batcher to notice it.
+    #[cold]
+    fn process_for_first_record(&self, node: &Node) -> Result<&ProcessState, Code> {
+        let _errno = errno::save();
+        let _held = cancel::hold_off();
+        if let Some(flusher) = self.replace_if_outdated(node).and_then(ProcessState::flusher) {
+            flusher.wait_for_orphans();
+        }
+
+        // Relaxed: see `process_for_record`.
+        node.is_used.store(true, Ordering::Relaxed);
+        self.process_for_record()
     }
 
     /// Returns the local outputs of this process's running pipeline, or those that it has opened
@@ -443,7 +482,7 @@ impl ForkChain {
     }
 
     /// Returns the pipelines whose records this process's statistics and flushes cover. There is
-    /// more than one only during exit.
+    /// more than one only after a change of user, and during exit.
     pub(crate) fn processes(&self) -> impl Iterator<Item = &ProcessState> {
         let generation = fork::generation();
         let nodes = self.nodes().filter(move |node| node.owner() & !ENDED == generation);
@@ -459,6 +498,11 @@ impl ForkChain {
             .filter(|it| it.flusher().is_some_and(|it| !it.is_stopped()))
     }
 
+    /// Returns the place for the next node.
+    fn end(&self) -> &Link {
+        self.nodes().last().map_or(&self.first, |node| &node.next)
+    }
+
     fn nodes(&self) -> impl Iterator<Item = &Node> {
         std::iter::successors(self.first.node.get(), |node| node.next.node.get())
     }
@@ -472,9 +516,94 @@ impl ForkChain {
     pub(crate) fn start_now(&self) -> Result<(), Error> {
         let Err(end) = self.find_running() else { return Ok(()) };
         let _held = cancel::hold_off();
-        self.start_at(end)?;
+        self.start_at(end, StartOptions::new(Descriptors::Required))?;
         end.count_as_starting(0);
         Ok(())
+    }
+
+    /// Starts this process's pipeline and its threads as the present user, and opens the files that
+    /// the paths of its local outputs lead to now.
+    pub(crate) fn reopen(&self) -> Result<(), Error> {
+        if self.is_closed() {
+            return Err(Code::Closed.into());
+        }
+
+        let _held = cancel::hold_off();
+        self.start_now()?;
+        if let Ok(node) = self.find_running() {
+            self.replace_if_outdated(node);
+        }
+
+        let process = self.running().ok_or(Code::Closed)?;
+        process.reopen()
+    }
+
+    /// Called by the batcher of the running pipeline. Replaces that if it is outdated, and
+    /// otherwise ends its predecessor once that is drained.
+    pub(crate) fn maintain_runs(&self) {
+        let Ok(node) = self.find_running() else { return };
+        if self.replace_if_outdated(node).is_none() {
+            node.process.stop_drained_predecessor();
+        }
+    }
+
+    /// Begins another run if that of `old` has lost access to its files, or never had it. Returns
+    /// the new run.
+    fn replace_if_outdated<'a>(&self, old: &'a Node) -> Option<&'a ProcessState> {
+        if !old.process.is_outdated() || exit_flag::has_begun() {
+            return None;
+        }
+
+        // A signal handler that exits would wait for the pipeline's lock.
+        let _blocked = signals::block_all();
+        let predecessor = old.process.pipeline()?.as_predecessor()?;
+
+        // In a jail, the old rings are safer than new ones in private memory.
+        let is_possible =
+            self.processes().count() <= REPLACEMENTS_MAX && slots::may_create_rings(&self.settings);
+        if is_possible {
+            let mut options = StartOptions::new(Descriptors::Awaited);
+            options.predecessor = Some(predecessor);
+            if let Ok(new) = self.start_at(&old.next, options) {
+                return Some(new);
+            }
+        }
+
+        old.process.continue_without_successor();
+        None
+    }
+
+    /// Starts what is needed to report the calls that were refused because the pipeline or its
+    /// threads could not start. If that is still impossible, it only warns.
+    pub(super) fn start_for_refusals(&self) {
+        let refused = match self.find_running() {
+            Ok(node) => node.process.registry().arena().refused(Refusal::Starting),
+            Err(end) => end.take_unreported_refusals(),
+        };
+        if refused == 0 || self.is_closed() {
+            return;
+        }
+
+        match self.start_now().map(|()| self.running()) {
+            Ok(Some(process)) => {
+                let _blocked = signals::block_all();
+                let _warned_of_without_threads = process.registry().start();
+            }
+            Ok(None) => {}
+            Err(error) => self.warn(&format!("refused {} (starting): {error}", records(refused))),
+        }
+    }
+
+    /// Warns while there is no pipeline to do so. A callback is bypassed, because the caller may
+    /// hold a lock that it takes.
+    fn warn(&self, message: &str) {
+        let settings = &self.settings.client;
+        // A binding that polls for warnings also reports the results of its calls.
+        let is_polled = matches!(settings.warning_sink, WarningSink::Polled(_));
+        if settings.warnings && !settings.is_in_memory && !is_polled {
+            let line = format!("logdrive: {message}\n");
+            let _no_other_channel = stderr::write_within(&line, Duration::ZERO);
+        }
     }
 
     /// Starts a pipeline if the process that opened the client has none, but other processes have
@@ -495,7 +624,8 @@ impl ForkChain {
     }
 
     /// Writes the lines that dead processes have left to the local outputs, within a short limit. A
-    /// program that crashes at each start would never live long enough for that.
+    /// program that crashes at each start would never live long enough for that, and a daemon would
+    /// not be root for long enough to open its other orphans.
     pub(crate) fn recover_last_lines(&self) {
         let has_orphans = |settings: &Arc<Settings>| {
             settings.local.place.is_some() && slots::has_orphans(settings)
@@ -504,7 +634,7 @@ impl ForkChain {
             let _stay_stored = self.start_now();
         }
         if let Some(flusher) = self.running().and_then(ProcessState::flusher) {
-            flusher.wait_for_local_orphans();
+            flusher.wait_for_orphans();
         }
     }
 
@@ -515,9 +645,7 @@ impl ForkChain {
         // SeqCst: pairs with the exchange in `start_at`. Either the starting thread sees the topic,
         // or this thread sees its lock.
         fence(Ordering::SeqCst);
-        if let Err(end) = self.find_running() {
-            self.await_start(end);
-        }
+        self.await_start(self.end());
         if let Some(process) = self.running().filter(|_| !self.is_closed()) {
             process.add_streams(&self.topics);
         }
@@ -532,12 +660,13 @@ impl ForkChain {
         if !deadline.unwrap_or(configured).is_zero() {
             self.start_for_orphans();
         }
+        self.start_for_refusals();
+
         // SeqCst: pairs with the exchange in `start_at`. Either the starting thread sees the flag,
         // or this thread sees its lock.
         self.is_closed.store(true, Ordering::SeqCst);
-        if let Err(end) = self.find_running() {
-            self.await_start(end);
-        }
+        self.await_start(self.end());
+
         let mut is_drained = true;
         if let Some(process) = self.process() {
             process.registry().close();
@@ -629,7 +758,8 @@ impl ForkChain {
             return Ok(());
         };
         let _held = cancel::hold_off();
-        let new = self.start_at(&old.next).map_err(|_| Code::Starting)?;
+        let options = StartOptions::new(Descriptors::Required);
+        let new = self.start_at(&old.next, options).map_err(|_| Code::Starting)?;
         old.set_owner(fork::generation() | RETIRED);
         // Streams may have been added to the old pipeline meanwhile.
         new.add_streams(&self.topics);
@@ -700,21 +830,42 @@ impl ForkChain {
 
         // Relaxed: a hint.
         let is_due = self.clock.moment().0 >= end.retry_at.load(Ordering::Relaxed);
-        let started = if is_due { self.start_at(end).ok() } else { None };
-        if started.is_none() && self.is_closed() {
+        let started = if is_due {
+            self.start_at(end, StartOptions::new(Descriptors::Awaited))
+        } else {
+            Err(Code::Starting.into())
+        };
+        let process = started.map_err(|error| self.refuse(end, &error))?;
+        end.count_as_starting(0);
+
+        // A daemon's last lines are where the opening could not see them, and root may be about to
+        // lose access to its own.
+        let view = FileView::current();
+        if let Some(flusher) = process.flusher()
+            && self.has_threads()
+            && (view != self.opener_view || view.user == 0 && !exit_flag::has_begun())
+        {
+            flusher.wait_for_orphans();
+        }
+        Ok(process)
+    }
+
+    /// Counts a call for which no pipeline could start at `end`, and returns its result.
+    fn refuse(&self, end: &Link, error: &Error) -> Code {
+        if self.is_closed() {
             // Relaxed: a statistic.
             end.refused_as_closed.fetch_add(1, Ordering::Relaxed);
-            return Err(Code::Closed);
+            return Code::Closed;
         }
-        end.count_as_starting(started.is_none().into());
-        // A daemon's last lines are where the opening could not see them.
-        if let Some(flusher) = started.and_then(ProcessState::flusher)
-            && self.has_threads()
-            && FileView::current() != self.opener_view
-        {
-            flusher.wait_for_local_orphans();
+
+        // The process may neither log again nor exit normally. Relaxed: a statistic.
+        let is_first = end.refused_as_starting.load(Ordering::Relaxed) == 0;
+        end.count_as_starting(1);
+        if is_first && error.code() == Code::Io {
+            self.warn(&format!("refusing records until the client can start: {error}"));
+            self.register_for_exit();
         }
-        started.ok_or(Code::Starting)
+        Code::Starting
     }
 
     /// Waits up to [`START_TIMEOUT`] while another thread of this process creates the node at
@@ -730,7 +881,11 @@ impl ForkChain {
     }
 
     /// Appends a node with a new pipeline at `end`, or waits for the thread that is doing so.
-    fn start_at<'a>(&self, end: &'a Link) -> Result<&'a ProcessState, Error> {
+    fn start_at<'a>(
+        &self,
+        end: &'a Link,
+        options: StartOptions,
+    ) -> Result<&'a ProcessState, Error> {
         // A signal handler that logs or exits would wait for the start that it has interrupted.
         let _blocked = signals::block_all();
         let generation = fork::generation();
@@ -753,14 +908,18 @@ impl ForkChain {
         // Another thread may have appended the node since the caller checked.
         let started = match end.node.get() {
             Some(node) => Ok(&node.process),
-            None => self.start_pipeline(end),
+            None => self.start_pipeline(end, options),
         };
         // Release: pairs with the exchange above, and with `await_start`.
         end.started_by.store(0, Ordering::Release);
         started
     }
 
-    fn start_pipeline<'a>(&self, end: &'a Link) -> Result<&'a ProcessState, Error> {
+    fn start_pipeline<'a>(
+        &self,
+        end: &'a Link,
+        options: StartOptions,
+    ) -> Result<&'a ProcessState, Error> {
         if self.is_closed() {
             return Err(Code::Closed.into());
         }
@@ -771,8 +930,10 @@ impl ForkChain {
         if self.first.node.get().is_none() {
             stderr::occupy_closed_streams();
         }
+
+        let replaced = self.find_running().ok().filter(|_| options.predecessor.is_some());
         let direct = self.direct_writer_at(end);
-        let started = Pipeline::start(direct, self.clock, &self.former_roots, Vec::new());
+        let started = Pipeline::start(direct, self.clock, &self.former_roots, options);
         let pipeline = started.map_err(|error| {
             // Relaxed: a hint.
             end.retry_at.store(self.clock.moment().after(RETRY_AFTER).0, Ordering::Relaxed);
@@ -781,6 +942,7 @@ impl ForkChain {
         if self.opener == fork::generation() {
             *self.held_log_files.lock() = HeldLogFiles::default();
         }
+
         let process = ProcessState::new(pipeline, direct.clone());
         self.register_for_overrides(&process);
         if exit_flag::has_begun() {
@@ -791,7 +953,13 @@ impl ForkChain {
             }
         }
         self.register_for_exit();
-        Ok(self.append(end, process))
+
+        let process = self.append(end, process);
+        if let Some(old) = replaced {
+            old.set_owner(fork::generation() | ENDED);
+            old.process.make_way();
+        }
+        Ok(process)
     }
 
     /// Stores `process` at `end`. The caller must have exclusive access to that empty link.

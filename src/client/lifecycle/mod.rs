@@ -12,6 +12,8 @@
 //!                                ended
 //! ```
 //!
+//! A change of user replaces the running pipeline with another.
+//!
 //! * `fork_chain` holds the state, and makes each transition.
 //! * `process` is one running or ended pipeline, and `direct_writers` has its local outputs.
 //! * `clients` lists the clients of this process.

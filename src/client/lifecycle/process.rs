@@ -1,5 +1,6 @@
 //! One pipeline of a client, in the process that started it.
 
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 
@@ -8,8 +9,14 @@ use crate::client::lifecycle::topics::Topics;
 use crate::pipeline::flush::Flusher;
 use crate::pipeline::telemetry::Telemetry;
 use crate::pipeline::{DirectWriter, Pipeline};
+use crate::primitives::error::{Code, Error};
 use crate::ring::{Arena, Registry};
+use crate::sys::fs::{descriptor, file};
+use crate::sys::signal::signals;
 use crate::sys::sync::mutex::Mutex;
+
+/// The time that a drained run gets to tell its end. The next run's batcher waits meanwhile.
+const PREDECESSOR_STOP_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A client's rings in one process, and the pipeline that delivers their records.
 pub(crate) struct ProcessState {
@@ -19,11 +26,17 @@ pub(crate) struct ProcessState {
     flusher: Option<Arc<Flusher>>,
     direct_writer: Option<Arc<DirectWriter>>,
     pub(crate) flushes: Flushes,
+    /// The effective user ID with which the run began, or with which it has to continue.
+    user: AtomicU32,
+    /// Whether the run began without descriptors, and wants a successor once there are some.
+    awaits_descriptors: AtomicBool,
 }
 
 impl ProcessState {
     pub(super) fn new(pipeline: Pipeline, direct_writer: Arc<DirectWriter>) -> Self {
         Self {
+            user: AtomicU32::new(file::effective_user()),
+            awaits_descriptors: AtomicBool::new(pipeline.lacks_descriptors()),
             direct_writer: Some(direct_writer),
             registry: pipeline.registry().clone(),
             flusher: Some(pipeline.flusher()),
@@ -39,6 +52,8 @@ impl ProcessState {
             flusher: None,
             direct_writer: None,
             pipeline: None,
+            user: AtomicU32::new(file::effective_user()),
+            awaits_descriptors: AtomicBool::new(false),
             flushes: Flushes::default(),
         }
     }
@@ -78,6 +93,59 @@ impl ProcessState {
     /// Notes that the process ends normally, so that recovery does not report a crash.
     pub(super) fn mark_normal_end(&self) {
         self.registry.arena().recorder().mark_ended();
+    }
+
+    /// Starts the background threads, opens the current log files, and recovers what dead processes
+    /// have left.
+    pub(super) fn reopen(&self) -> Result<(), Error> {
+        let blocked = signals::block_all();
+        let reopened = self.direct_writer.as_ref().map_or(Ok(()), |writer| writer.reopen());
+        let has_threads = self.registry.start();
+        if let Some(pipeline) = self.pipeline() {
+            pipeline.request_recovery();
+        }
+        drop(blocked);
+
+        if let Some(flusher) = self.flusher() {
+            flusher.wait_for_orphans();
+        }
+
+        reopened.map_err(|error| Error::caused_by(Code::Io, error))?;
+        if has_threads { Ok(()) } else { Err(Code::Starting.into()) }
+    }
+
+    /// Returns whether another run could use files where this one cannot. Async-signal-safe in the
+    /// usual case.
+    pub(super) fn is_outdated(&self) -> bool {
+        // Relaxed, both: they guard no data.
+        let has_changed_user = self.user.load(Ordering::Relaxed) != file::effective_user();
+        let awaits_descriptors = self.awaits_descriptors.load(Ordering::Relaxed);
+        has_changed_user || awaits_descriptors && !descriptor::are_used_up()
+    }
+
+    /// Makes the run continue with the files that it has.
+    pub(super) fn continue_without_successor(&self) {
+        // Relaxed, both: see `is_outdated`.
+        self.user.store(file::effective_user(), Ordering::Relaxed);
+        self.awaits_descriptors.store(false, Ordering::Relaxed);
+        if let Some(pipeline) = self.pipeline() {
+            pipeline.accept_user();
+        }
+    }
+
+    /// Leaves new records to the next run, and keeps delivering the accepted ones.
+    pub(super) fn make_way(&self) {
+        self.registry.begin_close();
+        self.mark_normal_end();
+    }
+
+    /// Ends the previous run, if it has nothing left to deliver.
+    pub(super) fn stop_drained_predecessor(&self) {
+        // The lock is released before waiting.
+        let stopping = self.pipeline().and_then(|mut it| it.stop_drained_predecessor());
+        if let Some(stopping) = stopping {
+            let _stays_stored = stopping.finish(PREDECESSOR_STOP_TIMEOUT);
+        }
     }
 
     /// Refuses further records, waits up to `deadline` for delivery, and stops the background

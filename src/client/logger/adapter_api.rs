@@ -35,7 +35,7 @@ use crate::record::statement::{Argument, POINT};
 use crate::record::tag::{Tag, Tagged};
 use crate::record::value::{Fields, Value};
 use crate::record::{Severity, Structured};
-use crate::ring::Refusal;
+use crate::ring::{Refusal, RingWriter};
 
 /// The maximum number of arguments for which `AdapterApi::log_format` leaves formatting to the
 /// batcher. A call with more is formatted on the calling thread.
@@ -365,8 +365,18 @@ impl<'l> AdapterApi<'l> {
         if core.finish_recorded(room, bytes) {
             return Ok(());
         }
-        core.offer(Caller::Application, |ring_writer| ring_writer.finish(room, bytes))
+
+        let mut is_finished = false;
+        let finish = |ring_writer: &mut RingWriter| {
+            is_finished = ring_writer.finish(room, bytes).is_ok();
+            Ok(())
+        };
+        core.offer(Caller::Application, finish)
             .inspect_err(|code| core.forget_if_closed(*code, room))?;
+        if !is_finished && !core.finish_in_earlier_run(room, bytes) {
+            return self.refuse_as_invalid();
+        }
+
         if bytes.is_some()
             && let Some(route) = CLAIMED_ROUTE.get()
         {

@@ -417,6 +417,12 @@ impl LoggerCore {
                 .is_some_and(|it| it.registry().finish_recorded(room, bytes))
     }
 
+    /// Completes a record whose space was reserved before the present run began.
+    #[cold]
+    pub(super) fn finish_in_earlier_run(&self, room: *const u8, bytes: Option<usize>) -> bool {
+        self.fork_chain.processes().any(|it| it.registry().finish_late_claim(room, bytes))
+    }
+
     /// Releases a reservation in the ring if the client has been closed. `room` is the address of
     /// the reserved space, and `code` is the error of the last operation on it. Nothing happens
     /// unless that is `Closed`.
@@ -638,6 +644,10 @@ impl Controlled for LoggerCore {
             })
         });
         is_logged
+    }
+
+    fn maintain_runs(&self) {
+        self.fork_chain.maintain_runs();
     }
 }
 

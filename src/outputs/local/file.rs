@@ -92,6 +92,21 @@ impl LogFile {
         self.log = Some(log);
     }
 
+    /// Opens or creates the file at `path`, unless that is the open one.
+    pub(super) fn reopen(&mut self, path: &Path) -> io::Result<()> {
+        self.follow(path);
+        if !self.is_current() && !self.is_outside_root() {
+            self.reopen_log()?;
+        }
+        Ok(())
+    }
+
+    /// Returns whether the path still leads to the open file.
+    fn is_current(&mut self) -> bool {
+        self.log.take_if(|log| log.refresh().is_err());
+        self.log.as_ref().is_some_and(|log| FileId::at(&self.path) == Some(log.id))
+    }
+
     /// Closes the log and the redo log if they were deleted, which frees their space.
     pub(super) fn close_if_deleted(&mut self) {
         if let Some(log) = self.log.take_if(|log| log.refresh().is_ok() && log.is_deleted()) {
@@ -225,6 +240,9 @@ impl LogFile {
             let place = LocalTarget::File(path.to_owned());
             self.log = place.open_log().or_else(|| place.create_log(self.options.mode));
         }
+        if self.is_redo_log_denied(path) {
+            return self.write_directly_without_lock(run);
+        }
 
         self.with_free_lock(path, deadline, |file, redo_log| {
             if !file.open_log().ends_with_own_line() || redo_log.intent().is_none() {
@@ -243,6 +261,44 @@ impl LogFile {
             file.append_unnumbered(redo_log, &plan)?;
             Ok(run.count())
         })
+    }
+
+    /// Returns whether the process has dropped the privileges that the redo log needs.
+    fn is_redo_log_denied(&mut self, path: &Path) -> bool {
+        if !self.options.has_changed_user || self.redo_log.is_some() {
+            return false;
+        }
+
+        self.follow(path);
+        let checked = check_appendable(&Companion::RedoLog.path(&self.path));
+        checked.is_err_and(|error| error.kind() == ErrorKind::PermissionDenied)
+    }
+
+    /// Appends one record without the redo log, unless that may have to wait.
+    fn write_directly_without_lock(&mut self, run: Run<'_>) -> io::Result<usize> {
+        let may_await_replacement =
+            !self.is_displaced && !self.is_current() && !self.is_outside_root();
+        let is_local = self.log.as_mut().is_some_and(|log| !log.is_remote());
+        if self.options.syncs || may_await_replacement || !is_local {
+            return Ok(0);
+        }
+
+        if self.options.rotation.has_trigger() {
+            let redo_path = Companion::RedoLog.path(&self.path);
+            let error =
+                failed("open the redo log", &redo_path, &ErrorKind::PermissionDenied.into());
+            self.warn_of_missing_redo_log(&error);
+        }
+        self.write_at_least_once(run)
+    }
+
+    /// A daemon whose log directory belongs to root can do nothing about it, and needs the warning
+    /// only if it has asked for rotation.
+    fn warn_of_missing_redo_log(&self, error: &io::Error) {
+        let is_usual = self.options.has_changed_user && error.kind() == ErrorKind::PermissionDenied;
+        if !is_usual || self.options.rotation.has_trigger() {
+            self.warnings.add(Fault::NoRedoLog, error);
+        }
     }
 
     /// Calls `write` with the lock held and the current file open, if that needs no wait beyond
@@ -446,7 +502,7 @@ impl LogFile {
             Ok(redo_log) => Ok(Some(redo_log)),
             Err(error) => {
                 self.current_log()?;
-                self.warnings.add(Fault::NoRedoLog, &error);
+                self.warn_of_missing_redo_log(&error);
                 Ok(None)
             }
         }
@@ -626,6 +682,11 @@ impl LogFile {
             return Ok(self.log.insert(log));
         }
         if self.is_outside_root() {
+            if let Some(log) =
+                OpenLog::inherit_replacement(&self.configured_path, self.log.as_ref())
+            {
+                self.log = Some(log);
+            }
             return Ok(self.log.as_mut().expect("only an open file can be outside the root"));
         }
 
@@ -641,6 +702,14 @@ impl LogFile {
         let kept = self.log.take();
         let predecessor = kept.as_ref().map(|log| &log.metadata).or(self.deleted.as_ref());
         let opened = OpenLog::create(&self.path, self.options.mode, predecessor);
+        if opened.is_err()
+            && let Some(log) = OpenLog::inherit_replacement(&self.configured_path, kept.as_ref())
+        {
+            self.is_displaced = false;
+            self.deleted = None;
+            return Ok(self.log.insert(log));
+        }
+
         self.is_displaced = opened.is_err();
 
         let log = match (opened, kept) {

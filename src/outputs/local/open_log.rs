@@ -70,6 +70,13 @@ impl OpenLog {
         Some(Self::with(file).ok()?.with_file_ref(file_ref))
     }
 
+    /// Takes the file that a more privileged relative has opened as `path` in place of `known`.
+    pub(super) fn inherit_replacement(path: &Path, known: Option<&Self>) -> Option<Self> {
+        let (file, file_ref) = opened::replacement(path, known.map(|log| log.id))?;
+        let log = Self::with(file).ok()?.with_file_ref(Some(file_ref));
+        (!log.is_deleted()).then_some(log)
+    }
+
     /// Makes this the file that forked children get if they cannot open `path`.
     pub(super) fn known_as(self, path: &Path) -> Self {
         let file = self.file.as_last_checked().ok();

@@ -148,6 +148,17 @@ pub(super) fn inherit(path: &Path) -> Option<(File, Option<FileRef>)> {
     Some((file, entry.map(Entry::new_ref)))
 }
 
+/// Returns a new descriptor of the file that a relative has opened as `path`, unless that is
+/// `known`.
+pub(super) fn replacement(path: &Path, known: Option<FileId>) -> Option<(File, FileRef)> {
+    let entry = Entry::of(path)?;
+    let _locked = lock();
+    if entry.shared.id() == known {
+        return None;
+    }
+    Some((entry.shared.get()?, entry.new_ref()))
+}
+
 /// Returns whether `path` does not exist, and the root directory has changed since it was opened.
 pub(super) fn is_outside_root(path: &Path) -> bool {
     // Relaxed: see `Entry`.

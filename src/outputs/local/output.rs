@@ -3,6 +3,7 @@
 //! A log call writes its own record, the sender writes a small frame, and the
 //! [writer thread](super::Writer) does all that may take long. Only the last waits for another.
 
+use std::io;
 use std::ops::Range;
 use std::panic::AssertUnwindSafe;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -13,13 +14,17 @@ use crate::outputs::local::line::{Display, LineStyle, Renderer, allows_colour};
 use crate::outputs::local::lines::Run;
 use crate::outputs::local::printer::{Printer, StoredBatch};
 use crate::outputs::local::sink::Sink;
+use crate::outputs::local::target::is_special;
 use crate::outputs::local::warnings::FileWarnings;
-use crate::outputs::local::{Deadline, FileOptions, LocalTarget, OpenLog, RecordId};
+use crate::outputs::local::{Deadline, FileOptions, LocalTarget, OpenLog, RecordId, failed};
 use crate::primitives::clock;
 use crate::primitives::ids::Moment;
 use crate::sys::fs::standard_stream::{PinnedStream, StandardStream};
 use crate::sys::signal::signals;
 use crate::sys::sync::mutex::Mutex;
+
+/// How long a reopening waits for a write in progress.
+const REOPEN_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Where and how an output writes.
 pub(crate) struct OutputOptions {
@@ -151,6 +156,20 @@ impl Output {
         }
         sink.close_if_deleted();
         true
+    }
+
+    /// Opens the file that the path leads to now, and creates it if it is missing.
+    pub(crate) fn reopen(&self) -> io::Result<()> {
+        let LocalTarget::File(path) = self.place() else { return Ok(()) };
+        if is_special(path) {
+            return Ok(());
+        }
+
+        let Some(mut parts) = Deadline::after(REOPEN_TIMEOUT).retry(|| self.parts.try_lock())
+        else {
+            return Err(failed("reopen", path, &io::ErrorKind::TimedOut.into()));
+        };
+        self.ready(&mut parts).map_or(Ok(()), |parts| parts.sink.reopen_file(path))
     }
 
     /// Does to the redo log what [`Output::close`] does, but returns false instead of waiting for

@@ -1,6 +1,7 @@
 //! Writes lines to whatever a [`LocalTarget`] leads to: a log file, a stream or a device.
 
 use std::io;
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
@@ -34,6 +35,11 @@ impl Sink {
     /// Sets the log file to continue with if its path cannot be opened.
     pub(super) fn keep(&mut self, log: OpenLog) {
         self.file.keep(log);
+    }
+
+    /// Opens the log file that `path` leads to now.
+    pub(super) fn reopen_file(&mut self, path: &Path) -> io::Result<()> {
+        self.file.reopen(path)
     }
 
     /// Closes the log file if it was deleted.

@@ -35,15 +35,19 @@ type End = Descriptor<socket2::Socket>;
 
 /// Wakes a [`Poller`] from any thread, with two system calls. Cheap to clone.
 #[derive(Clone, Debug)]
-pub(crate) struct Waker(Arc<Mutex<Arc<End>>>);
+pub(crate) struct Waker(Arc<Mutex<Option<Arc<End>>>>);
 
 impl Waker {
     /// Makes the poller's current or next wait return.
     pub(crate) fn wake(&self) {
         // The poller may preempt this thread at once, and would then block on the lock.
-        let end = Arc::clone(&self.0.lock());
+        let Some(end) = self.0.lock().clone() else { return };
         // If the socket is full or closed, the wait returns anyway.
         let _pending = end.get().and_then(|end| end.send_with_flags(&[0], libc::MSG_NOSIGNAL));
+    }
+
+    fn is_lost(&self) -> bool {
+        self.0.lock().as_ref().is_none_or(|end| end.is_lost())
     }
 }
 
@@ -121,14 +125,22 @@ impl Poller {
     /// Creates a poller, which uses three close-on-exec descriptors.
     pub(crate) fn new() -> io::Result<Self> {
         let (queue, waker) = Queue::open()?;
-        Ok(Self {
-            queue: Some(queue),
+        let mut poller = Self::unopened();
+        poller.queue = Some(queue);
+        *poller.waker.0.lock() = Some(Arc::new(waker));
+        Ok(poller)
+    }
+
+    /// Creates a poller that opens its descriptors when it is used. Each use fails until it can.
+    pub(crate) fn unopened() -> Self {
+        Self {
+            queue: None,
             events: Events::with_capacity(EVENTS_MAX),
-            waker: Waker(Arc::new(Mutex::new(Arc::new(waker)))),
+            waker: Waker(Arc::default()),
             sockets: Vec::new(),
             closed: Vec::new(),
             is_reopened: false,
-        })
+        }
     }
 
     pub(crate) fn waker(&self) -> Waker {
@@ -215,7 +227,7 @@ impl Poller {
     /// its descriptors.
     fn queue(&mut self) -> io::Result<&Queue> {
         let queue = match self.queue.take() {
-            Some(queue) if !queue.is_lost() && !self.waker.0.lock().is_lost() => queue,
+            Some(queue) if !queue.is_lost() && !self.waker.is_lost() => queue,
             Some(lost) => {
                 lost.close();
                 self.reopen()?
@@ -227,7 +239,7 @@ impl Poller {
 
     fn reopen(&mut self) -> io::Result<Queue> {
         let (queue, waker) = Queue::open()?;
-        *self.waker.0.lock() = Arc::new(waker);
+        *self.waker.0.lock() = Some(Arc::new(waker));
         // Replaces the wake-ups that were lost.
         self.waker.wake();
         self.is_reopened = true;

@@ -67,12 +67,6 @@ impl Backpressure {
         }
     }
 
-    /// Switches to the directories `slot_dirs` after this process's slot has moved there. From now
-    /// on, the other slots in those directories count against the spool quota.
-    pub(crate) fn move_to(&mut self, slot_dirs: SlotDirs) {
-        self.slot_dirs = slot_dirs;
-    }
-
     /// Records a failed commit and increases the backoff.
     pub(crate) fn on_commit_failed(&mut self, error: &CommitError, now: Moment) {
         let longest = match error {

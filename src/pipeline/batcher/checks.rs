@@ -1,13 +1,11 @@
-//! What the batcher checks once a second: the spool's files, the user ID and whether it is idle.
+//! What the batcher checks once a second: the spool's files, and whether it is idle.
 
-use std::mem;
 use std::time::Duration;
 
 use crate::pipeline::batcher::durability::DurabilityWarnings;
 use crate::pipeline::shared::context::DestinationContext;
 use crate::primitives::ids::Moment;
 use crate::storage::spool;
-use crate::sys::fs::file;
 
 const INTERVAL: Duration = Duration::from_secs(1);
 /// A local output is idle after this long without a record.
@@ -16,8 +14,6 @@ const IDLE_TIME: Duration = Duration::from_secs(3);
 pub(super) struct Checks {
     pub(super) durability: DurabilityWarnings,
     checked_at: Option<Moment>,
-    /// The effective user ID at the last check, to detect a change of user.
-    user: u32,
     /// When a check has last found that records had arrived.
     active_at: Moment,
     /// The next record number at the last check.
@@ -26,16 +22,14 @@ pub(super) struct Checks {
 
 impl Checks {
     pub(super) fn new(durability: DurabilityWarnings, now: Moment) -> Self {
-        let user = file::effective_user();
-        Self { durability, checked_at: None, user, active_at: now, next_record: 0 }
+        Self { durability, checked_at: None, active_at: now, next_record: 0 }
     }
 
     pub(super) fn is_due(&self, now: Moment) -> bool {
         self.checked_at.is_none_or(|at| now.since(at) >= INTERVAL)
     }
 
-    /// Asks the sender to recreate the spool's files if they were deleted, or if the process's
-    /// effective user ID has changed, as when a server drops its root privileges.
+    /// Asks the sender to recreate the spool's files if they were deleted.
     pub(super) fn run(
         &mut self,
         shared: &DestinationContext,
@@ -44,15 +38,13 @@ impl Checks {
         now: Moment,
     ) {
         self.checked_at = Some(now);
-        let user = file::effective_user();
-        let is_another = mem::replace(&mut self.user, user) != user;
-        if !is_another {
-            self.durability.poll();
-        }
-        if is_another || writer.has_removed_files() {
+        self.durability.poll();
+
+        if writer.has_removed_files() {
             shared.mailbox.request_slot_repair();
             shared.sender.wake();
         }
+
         if self.next_record != next_record {
             self.next_record = next_record;
             self.active_at = now;

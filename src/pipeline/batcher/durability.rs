@@ -54,11 +54,6 @@ impl DurabilityWarnings {
         durability
     }
 
-    /// Updates the spool directory that the warnings mention, after the slot has moved.
-    pub(crate) fn move_to(&mut self, spool_root: &Path) {
-        spool_root.clone_into(&mut self.spool_root);
-    }
-
     /// Emits an event if the spool has fallen back to memory since the last call.
     pub(crate) fn poll(&mut self) {
         let fallbacks = self.spool.memory_entries();

@@ -7,7 +7,7 @@ use std::sync::Mutex;
 use super::*;
 
 use crate::config::Config;
-use crate::pipeline::assembly::Stores;
+use crate::pipeline::assembly::{Descriptors, Stores};
 use crate::pipeline::batcher::source::Rings;
 use crate::pipeline::batcher::workers::further_encoders;
 use crate::pipeline::encode::Encoder;
@@ -76,7 +76,7 @@ impl Process {
         let settings = Arc::new(Config::from_url(&url).unwrap().settings().unwrap());
         let topic_metadata = prepare::topic_metadata(&settings);
         let encoder = Encoder::new(settings.clone(), topic_metadata.clone(), None).unwrap();
-        let made = Stores::make(slot_dirs, &settings, |slot, share| {
+        let made = Stores::make(slot_dirs, &settings, Descriptors::Required, |slot, share| {
             Ok(prepare::make_arena(slot, &settings, &[], false, share).unwrap())
         });
         let (stores, (arena, ring)) = made.unwrap();

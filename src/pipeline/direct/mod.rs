@@ -11,6 +11,7 @@
 
 mod pace;
 
+use std::io;
 use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
@@ -192,6 +193,16 @@ impl DirectWriter {
             // The next writer uses a redo log that stays.
             let _kept = output.local.output.leave_redo_log((InstanceId([0; 16]), 0));
         }
+    }
+
+    /// Opens the files that the outputs' paths lead to now, and returns the first error.
+    pub(crate) fn reopen(&self) -> io::Result<()> {
+        let mut outcome = Ok(());
+        for output in &self.outputs {
+            let reopened = output.local.output.reopen();
+            outcome = outcome.and(reopened);
+        }
+        outcome
     }
 
     /// Closes the outputs, before a pipeline has taken over.

@@ -110,16 +110,6 @@ impl Adoption {
         self.listed_at = Some(self.shared.clock.moment());
     }
 
-    /// Scans `slot_dirs` from now on, and forgets the orphans queued from the previous directories.
-    pub(crate) fn move_to(&mut self, slot_dirs: SlotDirs) {
-        self.scan_throttle = ScanThrottle::new(&slot_dirs);
-        self.pointer = pointer_to(&slot_dirs, &self.shared);
-        self.slot_dirs = slot_dirs;
-        self.with_arena.clear();
-        self.waiting.clear();
-        self.listed_at = None;
-    }
-
     /// Runs adoption until the thread is told to stop. A relay, which has no batcher, uses this.
     pub(crate) fn run(&mut self) {
         while !self.shared.mailbox.threads.batcher_stops() {

@@ -5,11 +5,14 @@
 
 use std::time::Duration;
 
+use crate::pipeline::shared::adoption_state::Phase;
 use crate::pipeline::shared::context::DestinationContext;
 
 /// Closing or exiting stops waiting for the delivery of orphaned spools after this long without
 /// progress.
 const STALL_TIMEOUT: Duration = Duration::from_secs(1);
+/// The opening does not wait for the index of a larger backlog.
+const EXAMINED_BYTES_MAX: u64 = 1 << 20;
 const POLL_INTERVAL: Duration = Duration::from_millis(1);
 
 /// Waits until a destination with running threads has delivered its orphaned spools, as long as it
@@ -22,18 +25,16 @@ pub(in crate::pipeline) fn for_orphans(
     deadline: Duration,
     go_on: &mut dyn FnMut() -> bool,
 ) -> bool {
-    let DestinationContext { counters, clock, mailbox, .. } = shared;
+    let DestinationContext { counters, clock, .. } = shared;
     let start = clock.moment();
     let mut last = None;
     let mut moved_at = start;
     loop {
-        // The order matters: a scan hands over its spools before it counts as finished.
-        let is_handed_over =
-            !mailbox.adoption.is_scan_pending() && mailbox.adoption.adopted_slots() == 0;
-        let stats = counters.sender().clone();
-        if is_handed_over && stats.adoption_done && stats.adopted_slots == 0 {
+        if are_orphans_delivered(shared) {
             return true;
         }
+
+        let stats = counters.sender().clone();
         let now = clock.moment();
         let progress = (stats.adopted_delivered, stats.adopted_dropped, stats.adopted_slots);
         if last.replace(progress) != Some(progress) {
@@ -42,6 +43,29 @@ pub(in crate::pipeline) fn for_orphans(
         if now.since(start) >= deadline || now.since(moved_at) >= STALL_TIMEOUT || !go_on() {
             return false;
         }
+        std::thread::sleep(POLL_INTERVAL);
+    }
+}
+
+/// Returns whether a destination with running threads has found and delivered all orphans.
+pub(in crate::pipeline) fn are_orphans_delivered(shared: &DestinationContext) -> bool {
+    let adoption = &shared.mailbox.adoption;
+    // The order matters: a scan hands over its spools before it counts as finished.
+    let is_handed_over = !adoption.is_scan_pending() && adoption.adopted_slots() == 0;
+    let stats = shared.counters.sender();
+    is_handed_over && stats.adoption_done && stats.adopted_slots == 0
+}
+
+/// Waits up to `deadline` until a destination with running threads has opened as many orphans as it
+/// will for now, and has removed the empty ones. That needs only the disk.
+pub(in crate::pipeline) fn for_adoption(shared: &DestinationContext, deadline: Duration) {
+    let adoption = &shared.mailbox.adoption;
+    let is_opening = || adoption.phase() == Phase::Scanning && !adoption.parking().wants_slot;
+    let is_removing =
+        || adoption.has_unexamined() && shared.counters.sender().stored_bytes <= EXAMINED_BYTES_MAX;
+
+    let until = shared.clock.moment().after(deadline);
+    while (is_opening() || is_removing()) && shared.clock.moment() < until {
         std::thread::sleep(POLL_INTERVAL);
     }
 }

@@ -26,6 +26,9 @@ pub(crate) struct AdoptionState {
     is_adopting_several: AtomicBool,
     /// The spools that wait for the sender to take them.
     adopted: Mutex<Vec<SpoolHandle>>,
+    /// Whether the sender has yet to find out if some adopted spool is drained, and to remove it.
+    /// It changes only under the lock of `adopted`.
+    has_unexamined: AtomicBool,
     /// The number of adopted spools that were handed to the sender and are still open.
     open_spools: AtomicUsize,
     parking: Mutex<Parking>,
@@ -89,7 +92,24 @@ impl AdoptionState {
     pub(crate) fn give(&self, source: SpoolHandle) {
         // Relaxed: the count only enforces a limit. The lock publishes the spool.
         self.open_spools.fetch_add(1, Ordering::Relaxed);
-        self.adopted.lock().push(source);
+
+        let mut adopted = self.adopted.lock();
+        adopted.push(source);
+        // Relaxed: see `has_unexamined`.
+        self.has_unexamined.store(true, Ordering::Relaxed);
+    }
+
+    pub(crate) fn has_unexamined(&self) -> bool {
+        // Relaxed: the flag only bounds a wait.
+        self.has_unexamined.load(Ordering::Relaxed)
+    }
+
+    /// Notes that the sender has indexed the spools that it has taken, and removed the drained
+    /// ones.
+    pub(crate) fn on_examined(&self) {
+        let adopted = self.adopted.lock();
+        // Relaxed: see `has_unexamined`.
+        self.has_unexamined.store(!adopted.is_empty(), Ordering::Relaxed);
     }
 
     /// Returns whether any spool waits for [`AdoptionState::take`].

@@ -12,6 +12,7 @@ use crate::outputs::local::{FileOptions, Output, OutputOptions, Written};
 use crate::record::volume::SiteCounts;
 use crate::stats::Snapshot;
 use crate::storage::spool::Sync;
+use crate::sys::fs::file;
 
 /// An output that accepts no bytes for this long counts as down.
 pub(crate) const STALLED_AFTER: Duration = Duration::from_secs(5);
@@ -80,6 +81,7 @@ pub(crate) fn file_options(settings: &Settings) -> FileOptions {
         rotation: settings.local.rotation(),
         mode: settings.local.mode(),
         syncs: settings.spool.sync != Sync::None,
+        has_changed_user: file::effective_user() != settings.service.opener,
         formatting: settings.local.formatting.clone(),
     }
 }

@@ -2,7 +2,6 @@
 //!
 //! Everything here is an atomic or is behind a briefly held lock. Threads poll it in their loops.
 
-use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, MutexGuard};
 
@@ -15,20 +14,10 @@ use crate::pipeline::shared::thread_flags::ThreadFlags;
 use crate::pipeline::shared::work_queue::WorkQueue;
 use crate::primitives::ids::InstanceId;
 use crate::primitives::warning::{Warning, WarningKind};
-use crate::storage::slots::SlotDirs;
 use crate::sys::sync::mutex::Mutex;
 
 /// The maximum number of warnings that wait for the next health check.
 const WARNINGS_MAX: usize = 16;
-
-/// The new location of a client's slot. A slot must move when the process changes its user ID,
-/// because the new user cannot access the old directories.
-pub(crate) struct SlotLocation {
-    /// The directories in which to search for orphans from now on.
-    pub slot_dirs: SlotDirs,
-    /// The path at which the batcher creates an arena in the slot's new directory.
-    pub arena_path: PathBuf,
-}
 
 /// A thread that the batcher is to start for a caller that must not allocate.
 pub(crate) struct ThreadRequest {
@@ -47,9 +36,6 @@ pub(crate) struct Mailbox {
     /// Why the sender should next consider an eviction.
     occasion: Mutex<Occasion>,
     slot_repair_requested: AtomicBool,
-    /// A message to the batcher that the slot has moved because the process changed its user ID. It
-    /// is `None` again once the batcher has read it.
-    moved: Mutex<Option<SlotLocation>>,
     thread_request: Mutex<Option<ThreadRequest>>,
     is_spool_blocking: AtomicBool,
     /// The sender's warnings for the application, at most [`WARNINGS_MAX`].
@@ -74,7 +60,6 @@ impl Mailbox {
             inventory: Mutex::default(),
             occasion: Mutex::new(Occasion::Routine),
             slot_repair_requested: AtomicBool::new(false),
-            moved: Mutex::default(),
             thread_request: Mutex::default(),
             is_spool_blocking: AtomicBool::new(false),
             warnings: Mutex::default(),
@@ -177,15 +162,6 @@ impl Mailbox {
     pub(crate) fn take_slot_repair_request(&self) -> bool {
         // AcqRel: pairs with `request_slot_repair`.
         self.slot_repair_requested.swap(false, Ordering::AcqRel)
-    }
-
-    pub(crate) fn set_moved(&self, moved: SlotLocation) {
-        *self.moved.lock() = Some(moved);
-    }
-
-    /// Returns the slot's new location if it has moved since the last call.
-    pub(crate) fn take_moved(&self) -> Option<SlotLocation> {
-        self.moved.lock().take()
     }
 
     pub(crate) fn losses(&self) -> MutexGuard<'_, Losses> {

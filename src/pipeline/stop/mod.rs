@@ -7,12 +7,14 @@ pub(super) mod ends;
 use std::time::Duration;
 
 use crate::pipeline::batcher::Batcher;
+use crate::pipeline::branch::Branch;
 use crate::pipeline::recovery::wait;
 use crate::pipeline::sender::Sender;
 use crate::pipeline::shared::own_end;
 use crate::pipeline::shared::spool_handle::SpoolHandle;
 use crate::pipeline::telemetry::{StatsPublisher, Telemetry};
 use crate::pipeline::threads::{BatcherThread, StoppingThread};
+use crate::ring::Registry;
 use crate::stats::monitor::Check;
 use crate::storage::spool;
 use crate::sys::signal::signals;
@@ -25,16 +27,18 @@ const HUNG_WRITE: Duration = Duration::from_secs(1);
 
 /// A pipeline that refuses new records and is about to shut down.
 pub(crate) struct Stopping {
-    pub(super) destinations: Vec<StoppingDestination>,
-    pub(super) main: Telemetry,
+    destinations: Vec<StoppingDestination>,
+    main: Telemetry,
+    /// The run before this one, if that is still delivering.
+    pub(super) predecessor: Option<Box<Stopping>>,
 }
 
-pub(super) struct StoppingDestination {
-    pub(super) batcher: StoppingThread<BatcherThread>,
-    pub(super) sender: StoppingThread<Sender>,
-    pub(super) telemetry: Telemetry,
+struct StoppingDestination {
+    batcher: StoppingThread<BatcherThread>,
+    sender: StoppingThread<Sender>,
+    telemetry: Telemetry,
     /// Whether all of the destination's records are acknowledged or accounted for.
-    pub(super) is_resolved: bool,
+    is_resolved: bool,
 }
 
 /// The spool and slot of a destination whose threads have ended.
@@ -59,19 +63,41 @@ impl Stopped {
 }
 
 impl Stopping {
+    /// Closes the rings of a pipeline. Returns `None` if it is already stopping.
+    pub(super) fn begin(registry: &Registry, branches: &[Branch]) -> Option<Self> {
+        registry.close();
+
+        let mut destinations = Vec::new();
+        for Branch { telemetry, threads, .. } in branches {
+            let (batcher, sender) = threads.stop()?;
+            let telemetry = telemetry.clone();
+            destinations.push(StoppingDestination {
+                batcher,
+                sender,
+                telemetry,
+                is_resolved: false,
+            });
+        }
+        Some(Self { destinations, main: branches[0].telemetry.clone(), predecessor: None })
+    }
+
     /// Commits the accepted records, waits for their delivery until `deadline`, and stops the
     /// threads.
     ///
     /// Returns whether all of this client's records are acknowledged or counted as lost, at every
     /// destination. Slots without undelivered records are removed. The event callback gets the
     /// queued events and is never called again.
-    pub(crate) fn finish(self, deadline: Duration) -> bool {
+    pub(crate) fn finish(mut self, deadline: Duration) -> bool {
         let clock = self.main.shared.clock;
-        let notifier = self.main.shared.notifier.clone();
         let start = clock.moment();
+        let rest = || deadline.saturating_sub(clock.moment().since(start));
+        let notifier = self.main.shared.notifier.clone();
+        let predecessor = self.predecessor.take();
+
         let is_resolved = self.end(deadline, true);
-        notifier.stop(deadline.saturating_sub(clock.moment().since(start)));
-        is_resolved
+        let is_predecessor_resolved = predecessor.is_none_or(|it| it.finish(rest()));
+        notifier.stop(rest());
+        is_resolved && is_predecessor_resolved
     }
 
     /// Like [`Stopping::finish`], but for use at process exit.
@@ -79,7 +105,11 @@ impl Stopping {
     /// It does not wait for orphaned spools, because the exit handler has already done so. It also
     /// does not wait for the event callback, and sends warnings to standard error, because the
     /// language runtime or the data that the callbacks use may be gone.
-    pub(crate) fn finish_at_exit(self, deadline: Duration) {
+    pub(crate) fn finish_at_exit(mut self, deadline: Duration) {
+        if let Some(predecessor) = self.predecessor.take() {
+            predecessor.finish_at_exit(deadline);
+        }
+
         self.main.warnings.use_stderr();
         self.end(deadline, false);
     }

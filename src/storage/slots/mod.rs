@@ -17,6 +17,10 @@
 //! involved. The next process with the same name *adopts* it: it delivers the records and removes
 //! the slot. Without a name, it must be the same [`Program`]. Only files with known names are ever
 //! removed.
+//!
+//! A slot belongs to one user, and only that user's processes adopt it. A process that changes
+//! users finishes its slots through the files that it has open, and leaves their removal to the
+//! next run.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -56,7 +60,7 @@ pub(crate) use program::Program;
 pub(crate) use roots::{check_chosen, count_beside, default_root, ring_dir_of, root_above};
 pub(crate) use scan_throttle::{ScanThrottle, claim_warning};
 pub(crate) use slot::{Slot, is_made};
-pub(crate) use slot_dirs::{SlotDirs, has_orphans};
+pub(crate) use slot_dirs::{SlotDirs, has_orphans, may_create_rings};
 pub(crate) use sources::{SourcesDir, keep_positions};
 #[cfg(feature = "cli")]
 pub(crate) use stats_file::{ENDED_DIR, ENDED_MAX};

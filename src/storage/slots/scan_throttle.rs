@@ -5,6 +5,7 @@
 //! file is missing, every process scans.
 
 use std::fs;
+use std::os::unix::fs::MetadataExt;
 use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
 
@@ -12,6 +13,7 @@ use crate::config::Destination;
 use crate::primitives::checksum;
 use crate::storage::slots::files::SCAN_MARK_PREFIX;
 use crate::storage::slots::{FoundSlot, SlotDirs};
+use crate::sys::fs::file;
 
 /// Decides whether this process performs its next periodic scan for orphaned spools, or skips it
 /// because another process has just scanned.
@@ -51,8 +53,10 @@ impl ScanThrottle {
         self.seen = self.scanned_at();
     }
 
+    /// A scan by another user does not count, because it cannot adopt this user's orphans.
     fn scanned_at(&self) -> Option<SystemTime> {
-        fs::metadata(&self.mark).and_then(|mark| mark.modified()).ok()
+        let mark = fs::metadata(&self.mark).ok().filter(|it| it.uid() == file::effective_user())?;
+        mark.modified().ok()
     }
 }
 

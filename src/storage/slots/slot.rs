@@ -2,8 +2,9 @@
 //!
 //! Invariant: a spool directory is locked before other processes can see it under its final name.
 
+use std::fs::File;
 use std::ops::Range;
-use std::os::unix::fs::MetadataExt;
+use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::time::UNIX_EPOCH;
 use std::{fs, io};
@@ -22,6 +23,7 @@ use crate::storage::slots::files::{
 use crate::storage::slots::notes::{Notes, names, write_slot_file};
 use crate::storage::slots::{SlotError, StatsFileReader, loss_files};
 use crate::sys::faults::{Point, crash_point};
+use crate::sys::fs::descriptor::Descriptor;
 use crate::sys::fs::file;
 use crate::sys::fs::file::remove_if_exists;
 use crate::sys::fs::lock::{LOCK_FILE, SlotLock};
@@ -51,6 +53,8 @@ pub(crate) struct Slot {
     pub(super) spool_locks: Vec<SlotLock>,
     /// The backlog marker that this process has written, or that an earlier owner may have written.
     backlog_marker: Option<BacklogMarker>,
+    /// The file `slot` of root, which can still be written after the process has changed users.
+    kept_slot_file: Option<Descriptor<File>>,
 }
 
 impl Slot {
@@ -73,6 +77,7 @@ impl Slot {
             ring_lock: None,
             spool_locks: Vec::new(),
             backlog_marker: None,
+            kept_slot_file: None,
         }
     }
 
@@ -106,8 +111,36 @@ impl Slot {
         self.notes.ends = ends;
     }
 
-    pub(crate) fn save_notes(&self) -> io::Result<()> {
-        write_slot_file(&self.spool_dir, &self.ring_dir, &self.owner, &self.notes)
+    pub(crate) fn save_notes(&mut self) -> io::Result<()> {
+        match write_slot_file(&self.spool_dir, &self.ring_dir, &self.owner, &self.notes) {
+            Ok(()) => self.keep_slot_file(),
+            Err(_) if self.is_denied() => self.overwrite_kept_slot_file(&self.owner)?,
+            Err(error) => return Err(error),
+        }
+        Ok(())
+    }
+
+    /// Opens the current file `slot`, if the process is root and so may become another user.
+    pub(super) fn keep_slot_file(&mut self) {
+        if file::effective_user() == 0 {
+            let opened = file::open_own_file(&self.spool_dir.join(SLOT_FILE));
+            self.kept_slot_file = opened.ok().map(Descriptor::new);
+        }
+    }
+
+    fn overwrite_kept_slot_file(&self, owner: &str) -> io::Result<()> {
+        let file = self.kept_slot_file.as_ref().ok_or(io::ErrorKind::PermissionDenied)?.get()?;
+        let text = names(&self.ring_dir, owner, &self.notes);
+        file.write_all_at(text.as_bytes(), 0)?;
+        file.set_len(text.len() as u64)
+    }
+
+    /// Returns whether the slot belongs to the user that this process was before `setuid`. Only
+    /// that user's next run can repair or remove it.
+    fn is_denied(&self) -> bool {
+        let found = self.spool_dir.join(SLOT_FILE).try_exists();
+        let is_denied = found.is_err_and(|error| error.kind() == io::ErrorKind::PermissionDenied);
+        is_denied && !self.spool_locks.is_empty()
     }
 
     /// Returns whether the slot's files have lost their content, so that it may lack any record.
@@ -217,6 +250,10 @@ impl Slot {
     /// Creates the slot's directories if they are missing. Returns whether the spool directory
     /// exists.
     pub(crate) fn maintain(&mut self) -> bool {
+        if self.is_denied() {
+            return true;
+        }
+
         if self.ring_dir != self.spool_dir && !is_made(&self.ring_dir) {
             // After a failure, the next call tries again.
             let _tried_again = self.make_ring_dir();
@@ -225,26 +262,6 @@ impl Slot {
             return true;
         }
         self.make_spool_dir().is_ok()
-    }
-
-    /// Switches this slot to the given directories, and creates them. No files are moved: the old
-    /// directories are left for a process that has permission to open them.
-    ///
-    /// If a directory of another user already exists at a new path, it is renamed out of the way.
-    pub(super) fn move_to(&mut self, ring_dir: PathBuf, spool_dir: PathBuf) {
-        for dir in [&ring_dir, &spool_dir] {
-            let is_ours = |metadata: fs::Metadata| metadata.uid() == file::effective_user();
-            if fs::symlink_metadata(dir).is_ok_and(|metadata| !is_ours(metadata))
-                && let Ok(other) = random_instance()
-            {
-                // If this fails, the spool falls back to memory and warns about it.
-                let _in_the_way = fs::rename(dir, dir.with_file_name(other.to_string()));
-            }
-        }
-        self.remove_backlog_marker();
-        self.ring_dir = ring_dir;
-        self.spool_dir = spool_dir;
-        self.maintain();
     }
 
     pub(super) fn make_ring_dir(&mut self) -> io::Result<()> {
@@ -273,6 +290,7 @@ impl Slot {
         fs::write(fresh.join(SLOT_FILE), names(&self.ring_dir, &self.owner, &self.notes))?;
         fs::rename(&fresh, &self.spool_dir)?;
         self.spool_locks.push(lock);
+        self.keep_slot_file();
         Ok(())
     }
 
@@ -285,7 +303,10 @@ impl Slot {
         let Some((folder, client)) = slot_dir.parent().zip(self.client.as_ref()) else {
             return Ok(());
         };
-        fs::write(client_mark(folder, client), "")
+
+        // Root may have created it for a server whose workers run as this user.
+        let mark = client_mark(folder, client);
+        fs::write(&mark, "").or_else(|error| if mark.is_file() { Ok(()) } else { Err(error) })
     }
 
     fn unfinished_dir(&self) -> PathBuf {
@@ -411,10 +432,11 @@ impl Slot {
     /// Removes the slot. The spool's files must already be removed.
     ///
     /// The spool directory goes last, because scans find the slot through it. A directory with
-    /// unknown files is kept, and so is the whole slot if it has an unreadable arena.
+    /// unknown files is kept, and so is the whole slot if it has an unreadable arena or belongs to
+    /// another user by now.
     pub(crate) fn remove(mut self) -> io::Result<()> {
         self.remove_backlog_marker();
-        if self.has_unreadable_arena() {
+        if self.has_unreadable_arena() || self.is_denied() {
             return Ok(());
         }
         self.remove_arena()?;
@@ -432,6 +454,7 @@ impl Slot {
         remove_if_exists(&self.spool_dir.join(SLOT_FILE))?;
         crash_point(Point::SlotEmptied);
         remove_empty(&self.spool_dir)?;
+        self.kept_slot_file = None;
         self.ring_lock = None;
         self.spool_locks.clear();
         for dir in self.dirs() {
@@ -451,6 +474,8 @@ impl Drop for Slot {
         // If the owner cannot be cleared, the slot becomes an orphan when this process exits.
         if self.spool_dir.join(SLOT_FILE).exists() {
             let _kept = write_slot_file(&self.spool_dir, &self.ring_dir, NO_OWNER, &self.notes);
+        } else {
+            let _kept = self.overwrite_kept_slot_file(NO_OWNER);
         }
         let _kept = overwrite(
             &self.ring_dir.join(SPOOL_DIR_FILE),

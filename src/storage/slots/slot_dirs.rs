@@ -19,6 +19,7 @@ use crate::storage::slots::slot::random_instance;
 use crate::storage::slots::workers::{self, NumberLock};
 use crate::storage::slots::{Program, Slot, SlotError, StatsFileWriter};
 use crate::sys::faults::{Point, crash_point};
+use crate::sys::fs::file;
 use crate::sys::fs::lock::SlotLock;
 use crate::sys::process;
 
@@ -291,6 +292,7 @@ impl SlotDirs {
             Slot::new(instance, ring_dir, spool_dir, orphan.destination().cloned(), notes);
         slot.ring_lock = ring_lock;
         slot.spool_locks.push(spool_lock);
+        slot.keep_slot_file();
         slot.adopt_backlog_marker();
         Some(slot)
     }
@@ -327,13 +329,6 @@ impl SlotDirs {
         Ok(true)
     }
 
-    /// Switches `slot` to new directories under the roots in `self`. This is needed when the
-    /// process has changed its user ID and can no longer access the slot's previous directories.
-    pub(crate) fn relocate(&self, slot: &mut Slot) {
-        let location = self.location();
-        slot.move_to(location.ring_dir(slot.instance), location.spool_dir(slot.instance));
-    }
-
     /// Returns a writer for the statistics file of `instance`.
     pub(crate) fn stats_writer(&self, instance: InstanceId) -> StatsFileWriter {
         StatsFileWriter::new(&self.ring.join(&self.name), instance)
@@ -350,6 +345,12 @@ impl SlotDirs {
     pub(crate) fn control_file(&self) -> PathBuf {
         self.ring.join(&self.name).join(CONTROL_FILE)
     }
+}
+
+/// Returns whether the present user may create the rings of a client with `settings`.
+pub(crate) fn may_create_rings(settings: &Settings) -> bool {
+    let slot_dirs = SlotDirs::of(settings);
+    file::check_creatable(&slot_dirs.ring.join(&slot_dirs.name)).is_ok()
 }
 
 /// Returns whether a destination with `settings` has an orphan to adopt.

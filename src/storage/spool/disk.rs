@@ -3,17 +3,23 @@
 
 use std::fmt::Debug;
 use std::fs::{File, OpenOptions};
-use std::os::unix::fs::{FileExt, OpenOptionsExt};
+use std::os::unix::fs::{FileExt, MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::{fs, io};
 
+use crate::storage::spool::ledger::LEDGER_FILE;
 use crate::storage::spool::options::{Options, StoreKind};
 use crate::storage::spool::types::Sync;
+use crate::sys::fs::descriptor::Descriptor;
 use crate::sys::fs::file;
 use crate::sys::fs::file::FileSystem;
 use crate::sys::fs::reopen::ReopeningFile;
 use crate::sys::memory::mapping::Mapping;
+
+/// The number of an orphan's segments that root keeps open. A daemon logs little before it drops
+/// its privileges.
+const KEPT_SEGMENTS_MAX: usize = 4;
 
 /// A file system.
 pub(crate) trait Disk: Debug + Send + std::marker::Sync {
@@ -69,8 +75,42 @@ pub(crate) trait DiskFile: FileExt + Debug + Send + std::marker::Sync {
 }
 
 /// The real file system.
-#[derive(Debug)]
-pub(crate) struct SystemDisk;
+#[derive(Debug, Default)]
+pub(crate) struct SystemDisk {
+    /// Files that stay within reach after `setuid` or `chroot`.
+    kept: OnceLock<Vec<(PathBuf, Descriptor<File>)>>,
+}
+
+impl SystemDisk {
+    /// Keeps the oldest of `segments` open. Only the first call has an effect.
+    pub(super) fn keep(&self, mut segments: Vec<PathBuf>) {
+        segments.sort();
+        segments.truncate(KEPT_SEGMENTS_MAX);
+
+        let mut kept = Vec::new();
+        for path in segments {
+            if let Ok(file) = file::open_own_file(&path) {
+                kept.push((path, Descriptor::new(file)));
+            }
+        }
+        let _only_the_first = self.kept.set(kept);
+    }
+
+    fn open_file(&self, path: &Path) -> io::Result<ReopeningFile> {
+        let file =
+            file::open_own_file(path).or_else(|error| self.duplicate_kept(path).ok_or(error))?;
+        Ok(ReopeningFile::new(file, path))
+    }
+
+    fn duplicate_kept(&self, path: &Path) -> Option<File> {
+        let (_, file) = self.kept.get()?.iter().find(|(kept, _)| kept == path)?;
+        let is_deleted = file.metadata().ok()?.nlink() == 0;
+        if is_deleted {
+            return None;
+        }
+        file.as_last_checked().ok()?.try_clone().ok()
+    }
+}
 
 impl Disk for SystemDisk {
     fn make_directory(&self, path: &Path) -> io::Result<()> {
@@ -121,11 +161,11 @@ impl Disk for SystemDisk {
     }
 
     fn open(&self, path: &Path) -> io::Result<Box<dyn DiskFile>> {
-        Ok(Box::new(ReopeningFile::new(file::open_own_file(path)?, path)))
+        Ok(Box::new(self.open_file(path)?))
     }
 
     fn map(&self, path: &Path) -> io::Result<Mapping> {
-        Mapping::open(path)
+        self.open_file(path)?.with(|file| Mapping::of_file(file, file.metadata()?.len()))
     }
 }
 
@@ -189,6 +229,12 @@ impl Directory {
     /// Whether the directory exists. An error counts as false.
     pub(crate) fn exists(&self) -> bool {
         self.disk.exists(&self.path).unwrap_or(false)
+    }
+
+    /// Whether this process may no longer use the directory, as after `setuid`.
+    pub(crate) fn is_denied(&self) -> bool {
+        let found = self.disk.exists(&self.path.join(LEDGER_FILE));
+        found.is_err_and(|error| error.kind() == io::ErrorKind::PermissionDenied)
     }
 
     /// Syncs the directory's entries if the spool is durable.

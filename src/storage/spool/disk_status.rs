@@ -13,7 +13,7 @@ pub struct DiskStatus {
     /// Whether new segments are allocated in memory because the disk is failing. The writer or the
     /// reader sets this flag, and only the writer clears it.
     is_memory_mode: AtomicBool,
-    /// Whether memory mode has a cause other than a change of user, after which the spool moves.
+    /// Whether memory mode has a cause other than a change of user, which ends the run.
     is_failing: AtomicBool,
     /// The user for whom the spool's directory was chosen.
     user: AtomicU32,
@@ -37,7 +37,7 @@ impl DiskStatus {
         Self { user: file::effective_user().into(), ..Self::default() }
     }
 
-    /// Whether the disk is failing. The brief memory mode of a move is no failure.
+    /// Whether the disk is failing. Memory mode after a change of user is no failure.
     pub fn is_failing(&self) -> bool {
         // Relaxed: a statistic.
         self.is_failing.load(Ordering::Relaxed)
@@ -48,8 +48,8 @@ impl DiskStatus {
         self.interruptions.load(Ordering::Relaxed)
     }
 
-    /// Notes that the spool has a directory for the present user, so that errors count again.
-    pub(super) fn on_moved(&self) {
+    /// Notes that the run continues as the present user, so that errors count as failures again.
+    pub(crate) fn accept_user(&self) {
         // Relaxed: it only decides what the statistics count.
         self.user.store(file::effective_user(), Ordering::Relaxed);
     }

@@ -333,7 +333,7 @@ mod tests {
     fn the_newest_valid_copy_is_used() {
         let dir = tempfile::tempdir().unwrap();
         let options = Options { sync: Sync::Batch, ..Options::default() };
-        let directory = Directory::new(Arc::new(SystemDisk), dir.path(), &options);
+        let directory = Directory::new(Arc::new(SystemDisk::default()), dir.path(), &options);
         let open = || LedgerFile::open(&directory).unwrap();
         assert!(open().is_none());
         let mut file = LedgerFile::create(&directory, &ledger(1)).unwrap();

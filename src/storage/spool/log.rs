@@ -51,9 +51,6 @@ pub(super) struct SegmentLog {
     pub(super) shared: Arc<SharedState>,
     /// The open ledger file, or `None` if it could not be created yet.
     ledger_file: Option<LedgerFile>,
-    /// The ledger file in the previous directory after the spool has moved. It stays open until the
-    /// segments have been copied to the new directory.
-    old_ledger: Option<LedgerFile>,
     pub(super) ledger: Ledger,
     pub(super) send_log: SendLog,
     quarantine: Quarantine,
@@ -89,7 +86,6 @@ impl SegmentLog {
             segment_bytes: options.segment_bytes,
             shared: Arc::new(shared),
             ledger_file,
-            old_ledger: None,
             ledger,
             send_log: SendLog::default(),
             quarantine,
@@ -255,7 +251,7 @@ impl SegmentLog {
             Err(source) => source,
         };
 
-        let is_transient = is_transient_error(&source);
+        let is_transient = self.may_pass(&source);
         self.error = Some(SpoolError::io("open", path)(source));
         if is_transient {
             return Err(Unavailable);
@@ -314,6 +310,7 @@ impl SegmentLog {
         trust: Trust,
     ) -> Result<Option<Scan>, Unavailable> {
         let scan = self.scan(at, range, trust);
+        let may_pass = scan.as_ref().is_err_and(|error| self.may_pass(error));
         let failed_reads = &mut self.tracked[at].failed_reads;
         match scan {
             Ok(scan) => {
@@ -322,17 +319,22 @@ impl SegmentLog {
                 Ok(Some(scan))
             }
             Err(source) => {
-                let is_transient = is_transient_error(&source);
-                if !is_transient {
+                if !may_pass {
                     *failed_reads = failed_reads.saturating_add(1);
                 }
 
                 let is_gone = matches!(source.kind(), NotFound | UnexpectedEof);
-                let has_failed_too_often = !is_transient && *failed_reads >= READS_MAX;
+                let has_failed_too_often = !may_pass && *failed_reads >= READS_MAX;
                 self.record_error("read a segment in", Err(source));
                 if is_gone || has_failed_too_often { Ok(None) } else { Err(Unavailable) }
             }
         }
+    }
+
+    /// Returns whether this or a later process may still read a segment that has failed with
+    /// `error`, so that its records must not count as lost.
+    fn may_pass(&self, error: &io::Error) -> bool {
+        is_transient_error(error) || self.directory.is_denied()
     }
 
     /// Reports corrupt bytes, and copies them to the quarantine.
@@ -434,12 +436,12 @@ impl SegmentLog {
 
     /// Writes `ledger` to the ledger file, and creates that file first if it is missing.
     ///
-    /// If the spool's whole directory was moved or removed, the file that is still open is written
-    /// instead. Segments can be freed only after this write succeeds, and it does no harm that no
-    /// other process will find the file.
+    /// If the spool's whole directory was moved or removed, or is no longer accessible, the file
+    /// that is still open is written instead. Segments can be freed only after this write
+    /// succeeds, and it does no harm if no other process finds the file.
     pub(super) fn store_ledger(&mut self, ledger: &Ledger) -> io::Result<()> {
         let Directory { disk, path, .. } = &self.directory;
-        let is_dir_gone = || matches!(disk.exists(path), Ok(false));
+        let is_dir_gone = || matches!(disk.exists(path), Ok(false)) || self.directory.is_denied();
         match &mut self.ledger_file {
             Some(file) if self.directory.has(LEDGER_FILE) || is_dir_gone() => file.store(ledger),
             Some(_) | None => {
@@ -595,7 +597,6 @@ impl SegmentLog {
         self.receive();
 
         let Directory { disk, path, .. } = &self.directory;
-        // During a move, the new directory has no files yet.
         let mut is_loss = self.ledger_file.is_some() && !self.directory.has(LEDGER_FILE);
         for segment in self.tracked.iter().filter_map(SegmentState::segment) {
             if segment.is_file_missing(&**disk) {
@@ -612,23 +613,6 @@ impl SegmentLog {
         }
     }
 
-    /// Switches the spool to `dir` because the old directory is no longer accessible. New segments
-    /// are kept in memory until `dir` can be used.
-    ///
-    /// Open segments are copied to `dir` later. The old directory's ledger then marks the originals
-    /// as freed, so that no other process sends them again.
-    pub(super) fn move_to(&mut self, dir: &Path) {
-        self.receive();
-        for segment in self.tracked.iter().filter_map(SegmentState::segment) {
-            segment.mark_failed();
-        }
-        self.old_ledger = self.ledger_file.take().or(self.old_ledger.take());
-        self.directory.path = dir.to_owned();
-        self.quarantine.move_to(dir);
-        self.shared.set_new_dir(dir);
-        self.shared.disk_status().interrupt();
-    }
-
     /// Copies one segment to a new file in the spool's directory: the oldest that exists only in
     /// memory or whose file has failed. The newest segment is skipped, because it may still be
     /// written to. Does nothing while the disk refuses new files.
@@ -643,12 +627,6 @@ impl SegmentLog {
         self.restore_ledger();
         if !self.tracked.iter().any(needs_relocation) && status.memory_bytes() == 0 {
             self.handled_failures = failures;
-            let released_through =
-                self.tracked.back().map_or(self.ledger.released_through, |t| t.last);
-            if let Some(mut left) = self.old_ledger.take() {
-                // If this fails, the old segments are sent again.
-                let _ = left.store(&Ledger { released_through, ..self.ledger.clone() });
-            }
             return;
         }
 

@@ -116,6 +116,7 @@ use crate::storage::spool::quarantine::Quarantine;
 use crate::storage::spool::recovery::OrphanedFiles;
 use crate::storage::spool::segment_state::LogPosition;
 use crate::storage::spool::shared::SharedState;
+use crate::sys::fs::file;
 
 mod active;
 mod cluster_topic_id;
@@ -213,7 +214,7 @@ pub fn create(
     instance: InstanceId,
     options: &Options,
 ) -> Result<(Writer, Reader), SpoolError> {
-    create_on(Arc::new(SystemDisk), dir, instance, options)
+    create_on(Arc::new(SystemDisk::default()), dir, instance, options)
 }
 
 fn create_on(
@@ -262,7 +263,14 @@ fn create_files(directory: &Directory, ledger: &Ledger) -> Result<LedgerFile, Sp
 /// `NotASpool` if the instance cannot be identified, `Options`, or `Io`. Corrupt or unrecognized
 /// files are not errors: they are quarantined and reported.
 pub fn recover(dir: &Path, options: &Options) -> Result<Recovered, SpoolError> {
-    recover_on(Arc::new(SystemDisk), dir, options)
+    let disk = Arc::new(SystemDisk::default());
+    let recovered = recover_on(disk.clone(), dir, options)?;
+
+    // Segments are opened when they are sent, and a daemon may have dropped its privileges by then.
+    if file::effective_user() == 0 {
+        disk.keep(recovery::segments(recovered.writer.directory())?);
+    }
+    Ok(recovered)
 }
 
 fn recover_on(disk: Arc<dyn Disk>, dir: &Path, options: &Options) -> Result<Recovered, SpoolError> {
@@ -342,8 +350,8 @@ pub(crate) fn remove_drained(mut writer: Writer, mut reader: Reader) -> Result<b
     }
 
     let directory = writer.directory();
-    if !directory.exists() {
-        // The directory was never created, or has been removed.
+    if !directory.exists() || directory.is_denied() {
+        // The directory was never created, has been removed, or is left to its owner's next run.
         return Ok(true);
     }
 

@@ -43,12 +43,6 @@ impl Quarantine {
         Self { disk, dir, bytes_left: BYTES_MAX.min(spool_bytes_max / 4).saturating_sub(used) }
     }
 
-    /// Keeps corrupt data in the `quarantine/` subdirectory of `spool_dir` from now on, because the
-    /// spool has moved there.
-    pub(crate) fn move_to(&mut self, spool_dir: &Path) {
-        self.dir = spool_dir.join(QUARANTINE_DIR);
-    }
-
     /// Moves a file into the quarantine, and returns its new path.
     pub(crate) fn take(&mut self, path: &Path) -> io::Result<PathBuf> {
         let name = path.file_name().unwrap_or_default().to_string_lossy();
@@ -90,7 +84,8 @@ mod tests {
     #[test]
     fn quarantined_files_are_not_overwritten_and_copies_are_limited() {
         let dir = tempfile::tempdir().unwrap();
-        let spool = Directory::new(Arc::new(SystemDisk), dir.path(), &Options::default());
+        let spool =
+            Directory::new(Arc::new(SystemDisk::default()), dir.path(), &Options::default());
         let mut quarantine = Quarantine::of(&spool, 400);
         for content in ["first", "second"] {
             let path = dir.path().join("odd.seg");

@@ -4,7 +4,6 @@
 //! can move at any time.
 
 use std::ops::Range;
-use std::path::Path;
 use std::{io, mem};
 
 use crate::primitives::loss::Loss;
@@ -489,12 +488,6 @@ impl Reader {
     pub(crate) fn has_missing_files(&mut self) -> bool {
         self.log.receive();
         self.log.tracked.iter().any(|tracked| self.log.is_file_missing(tracked))
-    }
-
-    /// Switches the spool to `dir` because the old directory is no longer accessible. New segments
-    /// are kept in memory until `dir` can be used.
-    pub fn move_to(&mut self, dir: &Path) {
-        self.log.move_to(dir);
     }
 
     /// Saves the spool to the disk before it is closed: copies each segment that is only in memory,

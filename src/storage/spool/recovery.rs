@@ -323,7 +323,7 @@ pub(crate) fn is_own_file(path: &Path) -> bool {
     is_segment(path) || OTHER_FILES.iter().any(|name| path.file_name().is_some_and(|n| n == *name))
 }
 
-fn segments(directory: &Directory) -> Result<Vec<PathBuf>, SpoolError> {
+pub(super) fn segments(directory: &Directory) -> Result<Vec<PathBuf>, SpoolError> {
     let listed = directory.disk.list(&directory.path);
     let mut paths = listed.map_err(SpoolError::io("list", &directory.path))?;
     paths.retain(|path| is_segment(path));

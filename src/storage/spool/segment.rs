@@ -451,7 +451,7 @@ mod tests {
 
     fn directory(path: &Path, store: StoreKind) -> Directory {
         let options = Options { store: Some(store), ..Options::default() };
-        Directory::new(Arc::new(SystemDisk), path, &options)
+        Directory::new(Arc::new(SystemDisk::default()), path, &options)
     }
 
     #[test]

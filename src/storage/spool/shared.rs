@@ -3,7 +3,6 @@
 //! Only the writer stores to the atomics, except for the two counters of file sizes.
 
 use std::ops::Range;
-use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
@@ -43,8 +42,6 @@ pub(crate) struct SharedState {
     /// Released segments for the writer to reuse.
     free: ArrayQueue<FreeSegment>,
     disk_status: Arc<DiskStatus>,
-    /// The directory to which the reader has moved the spool, until the writer switches to it.
-    new_dir: Mutex<Option<PathBuf>>,
     /// The segment number and bytes of the latest commit, cached so that the reader need not read
     /// them back. It is used only for segments that are not mapped.
     newest: Mutex<Option<(u64, CopiedRange)>>,
@@ -65,20 +62,8 @@ impl SharedState {
             new_segments: SegQueue::new(),
             free: ArrayQueue::new(FREE_SEGMENTS_MAX),
             disk_status: Arc::new(DiskStatus::new()),
-            new_dir: Mutex::default(),
             newest: Mutex::default(),
         }
-    }
-
-    /// Tells the writer to create its next segments in `dir`. Called by the reader.
-    pub(crate) fn set_new_dir(&self, dir: &Path) {
-        *self.new_dir.lock() = Some(dir.to_owned());
-    }
-
-    /// If the reader has moved the spool to another directory since the last call, returns that
-    /// directory. The spool's `Writer` calls this to learn where to create its next segments.
-    pub(crate) fn take_new_dir(&self) -> Option<PathBuf> {
-        self.new_dir.lock().take()
     }
 
     /// Caches the bytes that the writer has just written to an unmapped `segment`, so that the

@@ -27,6 +27,7 @@ use std::fs::{File, Metadata};
 use std::io;
 use std::mem::ManuallyDrop;
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd, FromRawFd, OwnedFd, RawFd};
+use std::os::unix::net::UnixDatagram;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -37,6 +38,9 @@ use crate::sys::fs::file_id::FileId;
 /// `RLIMIT_NOFILE` if that leaves none. Higher numbers would enlarge the kernel's descriptor table,
 /// which every `fork` copies.
 const NUMBER_RANGE: libc::rlim_t = 1024;
+
+/// The number of free descriptors that a pipeline needs in order to start, with some to spare.
+const NEEDED: usize = 16;
 
 /// An owned file or socket that tolerates the application closing its descriptor, as daemons do
 /// with `closefrom(3)`. Each use first checks that the descriptor number still refers to the same
@@ -181,6 +185,19 @@ pub(crate) fn duplicate_appending(id: FileId) -> Option<File> {
         let copy = original.try_clone_to_owned().ok()?;
         (identify(copy.as_fd()).ok()? == id).then(|| copy.into())
     })
+}
+
+/// Returns whether the process has used up its descriptors, or nearly so, but can get some back. A
+/// limit that is too low for that is a sandbox's way to forbid new ones.
+pub(crate) fn are_used_up() -> bool {
+    if number_limit() < 2 * NEEDED as libc::rlim_t {
+        return false;
+    }
+
+    let pairs = Vec::from_iter((0..NEEDED / 2).map(|_| UnixDatagram::pair()));
+    let is_used_up =
+        |error: &io::Error| matches!(error.raw_os_error(), Some(libc::EMFILE | libc::ENFILE));
+    pairs.iter().any(|pair| pair.as_ref().is_err_and(is_used_up))
 }
 
 pub(in crate::sys) fn duplicate_high(original: BorrowedFd<'_>) -> Option<OwnedFd> {

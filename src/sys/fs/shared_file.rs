@@ -82,6 +82,12 @@ impl SharedFile {
         }
     }
 
+    /// Returns the identity of the file.
+    pub(crate) fn id(&self) -> Option<FileId> {
+        let (receiver, _) = self.receiver.get()?;
+        receive_id(receiver, libc::MSG_PEEK)
+    }
+
     /// Returns a new descriptor of the file.
     pub(crate) fn get(&self) -> Option<File> {
         let (receiver, _) = self.receiver.get()?;

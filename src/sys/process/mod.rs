@@ -11,6 +11,7 @@ pub(crate) mod exit;
 pub(crate) mod fork;
 pub(crate) mod gate;
 pub(crate) mod group;
+pub(crate) mod last_thread;
 pub(crate) mod per_process;
 
 use std::fs;

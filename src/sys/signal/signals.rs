@@ -93,7 +93,6 @@ pub(crate) struct FileSizeGuard {
 pub(crate) fn block_file_size_signal() -> FileSizeGuard {
     let mut set = MaybeUninit::<libc::sigset_t>::uninit();
     let mut previous = MaybeUninit::<libc::sigset_t>::uninit();
-    let waited = is_pending(libc::SIGXFSZ);
     // SAFETY: both have room for what is written, and with valid arguments none of the calls
     // can fail; `set` is initialised by `sigemptyset` before it is read.
     unsafe {
@@ -104,6 +103,9 @@ pub(crate) fn block_file_size_signal() -> FileSizeGuard {
 
     // SAFETY: the calls above initialised both.
     let (set, previous) = unsafe { (set.assume_init(), previous.assume_init()) };
+
+    // Only a signal that was already blocked can be pending.
+    let waited = has(&previous, libc::SIGXFSZ) && is_pending(libc::SIGXFSZ);
     FileSizeGuard { ours: (!waited).then_some(set), _blocked: Blocked { previous: Some(previous) } }
 }
 

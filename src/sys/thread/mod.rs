@@ -37,14 +37,27 @@ const STACK_BYTES: usize = 2 << 20;
 /// The kernel's limit on a thread name, without the final NUL.
 const NAME_BYTES_MAX: usize = 15;
 
-/// The number of our threads that are running in this process.
-static RUNNING: PerProcess<AtomicUsize> = PerProcess::new();
+static COUNTS: PerProcess<Counts> = PerProcess::new();
 
-fn running() -> &'static AtomicUsize {
-    RUNNING.get_or_init(AtomicUsize::default)
+/// The numbers of our threads in this process.
+#[derive(Default)]
+struct Counts {
+    /// Never less than the number that exist.
+    running: AtomicUsize,
+    /// Those that have begun their function, and those that have ended it.
+    entered: AtomicUsize,
+    left: AtomicUsize,
 }
 
-/// Counts a thread in [`RUNNING`], from before it is created until its function has ended.
+fn counts() -> &'static Counts {
+    COUNTS.get_or_init(Counts::default)
+}
+
+fn running() -> &'static AtomicUsize {
+    &counts().running
+}
+
+/// Counts a thread in [`Counts::running`], from before it is created until its function has ended.
 struct Counted;
 
 impl Counted {
@@ -72,6 +85,15 @@ pub(crate) fn has_no_foreign_threads() -> bool {
     // Relaxed: as above. One of our threads may have started another meanwhile.
     let now = running().load(Ordering::Relaxed);
     now > ours && os::has_at_most_threads(now + 1)
+}
+
+/// Calls `observe`, and returns its result with the number of our threads that existed throughout.
+pub(in crate::sys) fn count_during<T>(observe: impl FnOnce() -> T) -> (usize, T) {
+    // SeqCst, both: a thread counts only if it has entered before and not left after the call.
+    let entered = counts().entered.load(Ordering::SeqCst);
+    let observed = observe();
+    let left = counts().left.load(Ordering::SeqCst);
+    (entered.saturating_sub(left), observed)
 }
 
 /// The system's ID of the calling thread, as `ps` and debuggers show it.
@@ -252,11 +274,16 @@ extern "C" fn enter(argument: *mut libc::c_void) -> *mut libc::c_void {
         // SAFETY: `cores` has the given size. After a failure the inherited affinity stays.
         unsafe { libc::sched_setaffinity(0, size_of_val(&cores), &raw const cores) };
     }
+
+    // SeqCst: see `count_during`.
+    counts().entered.fetch_add(1, Ordering::SeqCst);
     // Unwind safety: `join` returns no result, and the panic hook has reported the panic.
     if let Err(payload) = catch_unwind(AssertUnwindSafe(start.body)) {
         // Dropping the payload could panic again, and unwind into C.
         std::mem::forget(payload);
     }
+    // SeqCst: see `count_during`.
+    counts().left.fetch_add(1, Ordering::SeqCst);
     std::ptr::null_mut()
 }
 

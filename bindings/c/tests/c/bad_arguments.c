@@ -115,6 +115,7 @@ static void handles(void) {
   CHECK_CODE(logdrive_flush(NULL, 0), INVALID);
   CHECK_CODE(logdrive_flush((logdrive_client *)(void *)logger, 0), INVALID);
   CHECK_CODE(logdrive_renew_identity(NULL), INVALID);
+  CHECK_CODE(logdrive_reopen(NULL, NULL, 0), INVALID);
   CHECK_CODE(logdrive_set_level(NULL, LOGDRIVE_SEVERITY_INFO), INVALID);
   CHECK_CODE(logdrive_close(NULL, 0), LOGDRIVE_OK);
   CHECK_CODE(logdrive_config_free(NULL), LOGDRIVE_OK);
@@ -287,6 +288,7 @@ static void closed(void) {
   CHECK_CODE(logdrive_close(client, UINT64_MAX), LOGDRIVE_CLOSED);
   CHECK_CODE(logdrive_flush(client, UINT64_MAX), LOGDRIVE_CLOSED);
   CHECK_CODE(logdrive_renew_identity(client), LOGDRIVE_CLOSED);
+  CHECK_CODE(logdrive_reopen(client, NULL, 0), LOGDRIVE_CLOSED);
   CHECK_CODE(logdrive_set_level(client, LOGDRIVE_SEVERITY_INFO), LOGDRIVE_CLOSED);
   CHECK_CODE(logdrive_stream(client, NULL, &found), LOGDRIVE_CLOSED);
   CHECK_CODE(logdrive_get_stats(client, &stats), LOGDRIVE_CLOSED);

@@ -27,12 +27,12 @@ pub const INTRODUCTION: &str = r#"/*
  *
  * The library fits into a process as follows:
  *
- * - Exit: exit and returning from main flush. Close all clients before the last thread calls
- *   pthread_exit, or the process keeps running with all signals blocked.
+ * - Exit: exit and returning from main flush. So does the end of the application's last thread,
+ *   after which the process exits within about a second.
  * - fork: The child can call any function. Its first record creates its own files and threads; its
  *   other threads may get LOGDRIVE_STARTING meanwhile.
- * - Daemons: Delivery resumes after closefrom(3), but a background thread may use a reused number
- *   first.
+ * - Daemons: After setuid, the client continues in a new run of that user; see logdrive_reopen.
+ *   Delivery resumes after closefrom(3), but a background thread may use a reused number first.
  * - Stack: Opening, closing and a forked child's first record need up to 100 KiB.
  * - pthread_cancel: Takes effect after the call returns. Asynchronous cancellation is not
  *   supported.
@@ -74,7 +74,7 @@ pub const INTRODUCTION: &str = r#"/*
 #[rustfmt::skip]
 pub const SECTIONS: &[(&str, &[&str])] = &[
     ("Opening a client", &[
-        "logdrive_client", "logdrive_logger", "logdrive_open_url", "logdrive_stream",
+        "logdrive_client", "logdrive_logger", "logdrive_open_url", "logdrive_stream", "logdrive_reopen",
     ]),
     ("Logging", &[
         "LOGDRIVE_SEVERITY_*", "logdrive_log", "logdrive_attribute", "LOGDRIVE_ATTRIBUTES_MAX",

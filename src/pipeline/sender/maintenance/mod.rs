@@ -14,18 +14,15 @@ use std::time::Duration;
 
 use crate::config::Settings;
 use crate::pipeline::sender::context::SenderContext;
-use crate::pipeline::sender::dead_letters::DeadLetters;
 use crate::pipeline::sender::reporting::Reporter;
 use crate::pipeline::sender::routers::Router;
-use crate::pipeline::shared::mailbox::{Mailbox, SlotLocation};
+use crate::pipeline::shared::mailbox::Mailbox;
 use crate::pipeline::shared::space;
 use crate::pipeline::shared::space::{Compaction, Decision, Eviction, Loads, Occasion};
 use crate::pipeline::shared::spool_handle::SpoolHandle;
 use crate::primitives::ids::Moment;
 use crate::stats::Counters;
 use crate::stats::blocked::BlockedQueue;
-use crate::storage::slots::SlotDirs;
-use crate::sys::fs::file;
 use deferral::Deferral;
 use journal_writer::JournalWriter;
 use marker_writer::MarkerWriter;
@@ -42,9 +39,6 @@ pub(super) struct Maintenance {
     /// `None` in a relay, which has no records of its own and so reports nothing.
     journal_writer: Option<JournalWriter>,
     marker_writer: Option<MarkerWriter>,
-    /// The effective user ID of the process when it created or last moved its slot. A different ID
-    /// means that the process has changed users, and the slot must move.
-    user: u32,
     /// When to next check whether a failing spool disk works again.
     repair_at: Moment,
 }
@@ -63,7 +57,6 @@ impl Maintenance {
             deferral: Deferral::default(),
             journal_writer: (!is_relay).then(JournalWriter::default),
             marker_writer: if is_relay { None } else { MarkerWriter::new(settings) },
-            user: file::effective_user(),
             repair_at: Moment(0),
         }
     }
@@ -138,13 +131,18 @@ impl Maintenance {
             }
             self.mailbox.adoption.on_adopted_closed();
         }
+
+        if self.mailbox.adoption.has_unexamined() && cx.backlog.is_indexed() {
+            self.mailbox.adoption.on_examined();
+        }
     }
 
-    /// Repairs the slot if its files were deleted, its disk has failed or the user has changed.
-    pub(super) fn maintain_slot(&mut self, cx: &mut SenderContext, dead_letters: &mut DeadLetters) {
+    /// Repairs the slot if its files were deleted or its disk has failed.
+    pub(super) fn maintain_slot(&mut self, cx: &mut SenderContext) {
         if self.mailbox.take_slot_repair_request() {
-            self.recreate_slot(cx, dead_letters);
+            self.recreate_slot(cx);
         }
+
         if !cx.backlog.own().reader.is_fully_on_disk() && cx.is_due(self.repair_at) {
             self.repair_at = cx.now.after(REPAIR_PAUSE);
             cx.wake_by(self.repair_at);
@@ -152,24 +150,13 @@ impl Maintenance {
         }
     }
 
-    /// Recreates the slot's directories. If the user ID has changed, the slot moves to a directory
-    /// that the new user can write.
-    fn recreate_slot(&mut self, cx: &mut SenderContext, dead_letters: &mut DeadLetters) {
+    fn recreate_slot(&mut self, cx: &mut SenderContext) {
         self.repair_at = Moment(0);
         self.mailbox.losses().on_file_lost();
+
         let own = cx.backlog.own();
-        let user = file::effective_user();
-        if user == self.user {
-            own.slot.maintain();
-            return own.reader.handle_removed_files();
-        }
-        self.user = user;
-        let slot_dirs = SlotDirs::of(&cx.settings);
-        slot_dirs.relocate(&mut own.slot);
-        own.reader.move_to(own.slot.spool_dir());
-        let bytes_max = cx.settings.spool.dead_letters_bytes_max;
-        *dead_letters = DeadLetters::new(own.slot.application_dir(), bytes_max);
-        self.mailbox.set_moved(SlotLocation { slot_dirs, arena_path: own.slot.arena_path() });
+        own.slot.maintain();
+        own.reader.handle_removed_files();
     }
 
     /// Updates the sender's half of the inventory.

@@ -424,6 +424,14 @@ impl Writer {
         Ok(())
     }
 
+    /// Starts the first segment now instead of at the first commit, which may come after the
+    /// process has lost access to the directory. Blocks on the disk.
+    pub(crate) fn start_first_segment(&mut self) {
+        if self.active.is_none() {
+            let _met_again_by_the_first_commit = self.roll(0);
+        }
+    }
+
     /// Returns a free segment with room for `group_bytes`.
     fn next_segment(&mut self, group_bytes: usize) -> Result<FreeSegment, CommitError> {
         let needed = (DATA_START + group_bytes).next_multiple_of(DATA_START) as u64;
@@ -611,10 +619,6 @@ impl Writer {
         }
         // An existing spare segment is reused, because the reader can re-enter memory mode when it
         // fails to relocate a segment.
-        if let Some(dir) = self.shared.take_new_dir() {
-            self.directory.path = dir;
-            self.shared.disk_status().on_moved();
-        }
         let mut spare = self.spare.take();
         let disk = &*self.directory.disk;
         if let Some(lost) = spare.take_if(|spare| !spare.file_exists(disk)) {
@@ -634,7 +638,7 @@ impl Writer {
                 }
             }
             Err(error) => {
-                // After a move, this is the first failure. A full quota is none.
+                // This is the first failure after `DiskStatus::accept_user`. A full quota is none.
                 if matches!(error, CommitError::Io { .. }) {
                     self.enter_memory_mode(&error);
                 }
