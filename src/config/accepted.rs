@@ -129,14 +129,16 @@ pub(super) const ATTRIBUTES: Kind = Kind::Text(
 
 /// Whether these pairs are within the limits of [`ATTRIBUTES`].
 pub(super) fn are_attributes<'a>(pairs: impl Iterator<Item = (&'a str, &'a str)> + Clone) -> bool {
-    let text = Vec::from_iter(pairs.clone().flat_map(<[&str; 2]>::from)).join(",");
-    let is_unfit = |c: char| c.is_control() || matches!(c, '"' | '\\');
+    let text = Vec::from_iter(pairs.clone().flat_map(|(name, value)| [name, value])).join(",");
     let mut names: Vec<_> = pairs.map(|(name, _)| name).collect();
-    let are_legal =
-        names.iter().all(|name| !name.is_empty() && !name.starts_with(names::RESERVED_PREFIX));
     sort::ascending(&mut names);
-    let is_each_once = names.windows(2).all(|pair| pair[0] != pair[1]);
-    are_legal && is_each_once && text.len() <= 512 && names.len() <= 32 && !text.contains(is_unfit)
+
+    let is_within_limits = text.len() <= 512 && names.len() <= 32;
+    let needs_escapes = text.contains(|c: char| c.is_control() || matches!(c, '"' | '\\'));
+    let are_names_legal =
+        names.iter().all(|name| !name.is_empty() && !name.starts_with(names::RESERVED_PREFIX));
+    let are_names_distinct = names.windows(2).all(|pair| pair[0] != pair[1]);
+    is_within_limits && !needs_escapes && are_names_legal && are_names_distinct
 }
 
 /// The names and values of a text that [`ATTRIBUTES`] accepts.

@@ -7,21 +7,22 @@
 //! the main URL replaces them all. `ship` and `doctor` take these options as arguments, but not
 //! from the environment. The sidecar assigns each source to one destination instead.
 //!
-//! For an additional destination, these options have these rules:
+//! | Option | In an additional destination |
+//! |---|---|
+//! | `level` | One severity; the client's level and its changes apply unless it is set |
+//! | `redact` | Adds to the client's list |
+//! | `format`, `attributes`, `time_zone`, `codec`, `linger` | Inherited unless set |
+//! | Other options for batches and the spool | Inherited unless set |
+//! | `file.mode` | Inherited by a file, unless set |
+//! | The topic, `layout`, `rotate.*`, `spool.order`, `adoption.former_hosts` | Never inherited |
+//! | Options for protocols, connections and credentials | Never inherited |
+//! | `name`, `ring.*`, `record.*`, `recorder`, `template`, `console` | The client's; not settable |
+//! | `poll.wake`, `spool.sigbus_guard` | The client's; not settable |
+//! | Options for exit, warnings and live control | The client's; not settable |
 //!
-//! * `level`: One severity, which may be more verbose than the client's. Of the client's rules,
-//!   only `off` then applies. Without it, the destination follows the client's level and its
-//!   changes.
-//! * `redact`: Adds to the client's list. A record that is formatted or truncated in the call may
-//!   be redacted for all destinations.
-//! * `format`, `attributes`, `time_zone`, `codec`, `linger`, and other options for batches and the
-//!   spool: Inherited unless set, except `spool.order` and `adoption.former_hosts`.
-//! * `file.mode`: Inherited by a file, unless set.
-//! * The topic, `layout`, `rotate.*`, and options for protocols, connections and credentials: Never
-//!   inherited. Further streams keep their topics everywhere.
-//! * `name`, `ring.*`, `record.*`, `recorder`, `template`, `console`, `poll.wake`,
-//!   `spool.sigbus_guard`, and options for exit, warnings and live control: Apply to all, and
-//!   cannot be set for one.
+//! A destination's own level may be more verbose than the client's, of whose rules only `off` then
+//! applies. A record that is formatted or truncated in the call may be redacted for all
+//! destinations. Further streams keep their topics everywhere.
 //!
 //! If one destination has a typed format, adapters capture types, locations and trace IDs for all,
 //! and text formats show them as attributes.

@@ -49,7 +49,9 @@ impl Builder {
 
     /// Sets an option by name, like [`Config::set`].
     pub fn set(mut self, name: &str, value: &str) -> Self {
-        self.error = self.error.or_else(|| self.config.set(name, value).err());
+        if self.error.is_none() {
+            self.error = self.config.set(name, value).err();
+        }
         self
     }
 
@@ -70,7 +72,10 @@ impl Builder {
     /// # Errors
     /// The first invalid value, a missing URL, or conflicting options.
     pub fn build(mut self) -> Result<Config, ConfigError> {
-        self.error.map_or(Ok(()), Err)?;
+        if let Some(error) = self.error {
+            return Err(error);
+        }
+
         self.config.load_environment(std::env::vars_os())?;
         self.config.check()?;
         Ok(self.config)
@@ -80,8 +85,12 @@ impl Builder {
         if let Some(text) = text {
             return self.set(option, &text);
         }
-        let (value, allowed) = ("<not UTF-8>".to_owned(), "a UTF-8 path".to_owned());
-        self.error.get_or_insert(ConfigError::InvalidValue { option, value, allowed });
+
+        self.error.get_or_insert(ConfigError::InvalidValue {
+            option,
+            value: "<not UTF-8>".to_owned(),
+            allowed: "a UTF-8 path".to_owned(),
+        });
         self
     }
 }

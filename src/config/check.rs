@@ -59,9 +59,11 @@ pub(super) fn is_usable(option: &str, groups: &Groups, target: &Target) -> bool 
 
 fn check_local(settings: &Settings) -> Result<(), ConfigError> {
     const NO_SERVERS: &str = "a local output has no servers; remove the option";
-    let (rotation, transport) = (settings.local.rotation(), &settings.transport);
+    let rotation = settings.local.rotation();
+    let transport = &settings.transport;
     let rotates = rotation != Rotation { zone: rotation.zone.clone(), ..Rotation::default() };
     let has_layout = settings.local.layout.is_some();
+
     let (option, advice) = match &settings.local.place {
         None | Some(LocalTarget::Stdout | LocalTarget::Stderr) if rotates => {
             ("rotate.*", "these options require a file:// URL")
@@ -100,6 +102,7 @@ fn check_local(settings: &Settings) -> Result<(), ConfigError> {
         }
         Some(_) => return Ok(()),
     };
+
     contradiction((option, "(set)"), ("url", format!("{}://", settings.target.scheme.name)), advice)
 }
 
@@ -111,6 +114,7 @@ fn check_codec(settings: &Settings) -> Result<(), ConfigError> {
         Codec::Gzip => (9, "gzip supports levels 1 to 9"),
         Codec::Zstd => (19, "zstd supports levels 1 to 19"),
     };
+
     match settings.batch.codec_level {
         Some(level) if level > level_max => {
             contradiction(("codec.level", level), ("codec", codec.name()), advice)
@@ -122,6 +126,7 @@ fn check_codec(settings: &Settings) -> Result<(), ConfigError> {
 fn check_sizes(settings: &Settings) -> Result<(), ConfigError> {
     let record_max = settings.ring.record_bytes_max;
     let batch_max = settings.batch.bytes_max;
+
     if settings.batch.bytes > batch_max {
         return contradiction(
             ("batch.bytes", display_bytes(settings.batch.bytes)),
@@ -129,6 +134,7 @@ fn check_sizes(settings: &Settings) -> Result<(), ConfigError> {
             "lower batch.bytes or raise batch.bytes_max",
         );
     }
+
     if record_max > batch_max / 10 * 9 {
         return contradiction(
             ("record.bytes_max", display_bytes(record_max)),
@@ -136,6 +142,7 @@ fn check_sizes(settings: &Settings) -> Result<(), ConfigError> {
             "record.bytes_max must not exceed 90% of batch.bytes_max",
         );
     }
+
     // A control character takes six bytes in JSON. The factor of 8 leaves room for fixed fields and
     // headers.
     let segment = settings.spool.segment_bytes;
@@ -146,6 +153,7 @@ fn check_sizes(settings: &Settings) -> Result<(), ConfigError> {
             "with a JSON format, record.bytes_max must not exceed 1/8 of a segment",
         );
     }
+
     match settings.ring.bytes_max {
         Some(ring_max) if ring_max < 2 * record_max => contradiction(
             ("ring.bytes_max", display_bytes(ring_max)),
@@ -167,6 +175,7 @@ fn check_spool(settings: &Settings) -> Result<(), ConfigError> {
             "use different directories, or leave spool.dir unset",
         );
     }
+
     let sync = match spool.sync {
         Sync::None => None,
         Sync::Batch => Some("batch".to_owned()),
@@ -176,6 +185,7 @@ fn check_spool(settings: &Settings) -> Result<(), ConfigError> {
         let advice = "the default spool is in memory; set spool.dir to a directory on a disk";
         return contradiction(("spool.sync", sync), ("spool.dir", "(unset)"), advice);
     }
+
     if let Some(memory_bytes_max) = spool.memory_bytes_max
         && memory_bytes_max / 2 < spool.segment_bytes
     {
@@ -185,6 +195,7 @@ fn check_spool(settings: &Settings) -> Result<(), ConfigError> {
             "spool.memory_bytes_max must hold at least two segments",
         );
     }
+
     match spool.bytes_max {
         Some(quota) if quota / 2 < spool.segment_bytes => contradiction(
             ("spool.segment_bytes", display_bytes(spool.segment_bytes)),
@@ -196,21 +207,19 @@ fn check_spool(settings: &Settings) -> Result<(), ConfigError> {
 }
 
 fn check_times(settings: &Settings) -> Result<(), ConfigError> {
-    let deadline = settings.acknowledgement_deadline();
-    let ordered = [
-        (("backoff.min", settings.fleet.backoff_min), ("backoff.max", settings.fleet.backoff_max)),
-        (("poll.busy", settings.batch.poll_busy), ("poll.idle", settings.batch.poll_idle)),
-        (
-            ("acknowledgement.deadline", deadline),
-            ("tcp.user_timeout", settings.transport.tcp_user_timeout),
-        ),
-    ];
-    let has_replicas = settings.target.scheme.routing == Routing::Partitions;
-    let kafka = has_replicas.then_some((
-        ("request.timeout", settings.session.request_timeout),
-        ("acknowledgement.deadline", deadline),
-    ));
-    ordered.into_iter().chain(kafka).try_for_each(|(shorter, longer)| in_order(shorter, longer))
+    let deadline = ("acknowledgement.deadline", settings.acknowledgement_deadline());
+    let fleet = &settings.fleet;
+    let batch = &settings.batch;
+
+    in_order(("backoff.min", fleet.backoff_min), ("backoff.max", fleet.backoff_max))?;
+    in_order(("poll.busy", batch.poll_busy), ("poll.idle", batch.poll_idle))?;
+    in_order(deadline, ("tcp.user_timeout", settings.transport.tcp_user_timeout))?;
+
+    let is_kafka = settings.target.scheme.routing == Routing::Partitions;
+    if is_kafka {
+        in_order(("request.timeout", settings.session.request_timeout), deadline)?;
+    }
+    Ok(())
 }
 
 fn check_session(settings: &Settings) -> Result<(), ConfigError> {
@@ -222,6 +231,7 @@ fn check_session(settings: &Settings) -> Result<(), ConfigError> {
             advice,
         );
     }
+
     match settings.session.acks {
         Acks::All => Ok(()),
         acks @ (Acks::Leader | Acks::None) if settings.session.idempotence => contradiction(
@@ -236,6 +246,7 @@ fn check_session(settings: &Settings) -> Result<(), ConfigError> {
 fn check_tls(settings: &Settings) -> Result<(), ConfigError> {
     let tls = &settings.tls;
     let shown = |path: &Option<PathBuf>| path.as_ref().map(|path| path.display().to_string());
+    // `tls.ca_file` also verifies the issuer of tokens, whatever the destination's scheme.
     let has_tls_issuer = settings.sasl.token_endpoint().is_some_and(|url| url.is_tls);
     let given = [
         ("tls.ca_file", shown(&tls.ca_file).filter(|_| !has_tls_issuer)),
@@ -248,6 +259,7 @@ fn check_tls(settings: &Settings) -> Result<(), ConfigError> {
             tls.insecure_skip_verification.then(|| "true".to_owned()),
         ),
     ];
+
     if !settings.target.tls {
         let needless = given.iter().find_map(|(name, value)| Some((*name, value.as_ref()?)));
         return match needless {
@@ -259,6 +271,7 @@ fn check_tls(settings: &Settings) -> Result<(), ConfigError> {
             None => Ok(()),
         };
     }
+
     match (&tls.certificate_file, &tls.key_file) {
         (Some(_), Some(_)) | (None, None) => {}
         (Some(certificate), None) => {
@@ -276,6 +289,7 @@ fn check_tls(settings: &Settings) -> Result<(), ConfigError> {
             );
         }
     }
+
     match &tls.ca_file {
         Some(authorities) if tls.insecure_skip_verification && !has_tls_issuer => contradiction(
             ("tls.insecure_skip_verification", true),
@@ -293,7 +307,8 @@ fn check_tls(settings: &Settings) -> Result<(), ConfigError> {
 
 fn check_aws(settings: &Settings) -> Result<(), ConfigError> {
     let Settings { aws, sasl, target, .. } = settings;
-    let chosen = ("aws.credentials", aws.credentials.name());
+    let (option, value) = ("aws.credentials", aws.credentials.name());
+    let chosen = (option, value);
     if !aws.signs() {
         if aws.region.is_some() || aws.service.is_some() {
             let advice = "nothing would be signed; set aws.credentials";
@@ -301,9 +316,10 @@ fn check_aws(settings: &Settings) -> Result<(), ConfigError> {
         }
         return Ok(());
     }
+
     if !cfg!(all(feature = "http", feature = "tls")) {
         let feature = if cfg!(feature = "http") { "tls" } else { "http" };
-        return Err(ConfigError::NotBuilt { option: chosen.0, value: chosen.1, feature });
+        return Err(ConfigError::NotBuilt { option, value, feature });
     }
 
     let url = ("url", format!("{}://", target.scheme.name));
@@ -312,10 +328,12 @@ fn check_aws(settings: &Settings) -> Result<(), ConfigError> {
     if !is_kafka && target.scheme.api.is_none() && !settings.client.is_in_memory {
         return contradiction(chosen, url, "it requires kafka or an HTTP output");
     }
+
     // Whoever reads a token for MSK can log in with it, while a signature is bound to its request.
     if is_kafka && !target.tls && !sasl.insecure_cleartext {
         return contradiction(chosen, url, CLEARTEXT);
     }
+
     if sasl.login != LoginMechanism::NONE {
         let advice = "IAM needs no other login; remove the sasl.* options";
         return contradiction(chosen, ("sasl.mechanism", sasl.login.name()), advice);
@@ -352,7 +370,7 @@ fn check_oauth(settings: &Settings) -> Result<(), ConfigError> {
         "set sasl.mechanism=oauthbearer"
     } else if sasl.token_file.is_some() || sasl.token_command.is_some() {
         "set only one of sasl.token_url, sasl.token_file and sasl.token_command"
-    } else if secrets.iter().filter(|is_set| **is_set).count() != 1 {
+    } else if count_set(&secrets) != 1 {
         "set exactly one of sasl.password_file, sasl.password_variable and sasl.assertion_file"
     } else if sasl.username.is_none() && !has_assertion {
         "set sasl.username to the client ID"
@@ -398,10 +416,10 @@ fn check_kerberos(settings: &Settings) -> Result<(), ConfigError> {
 fn check_sasl(settings: &Settings) -> Result<(), ConfigError> {
     let sasl = &settings.sasl;
     let mechanism = ("sasl.mechanism", sasl.login.name());
-    let sources = |file: bool, other: bool| file as u8 + other as u8;
-    let passwords = sources(sasl.password_file.is_some(), sasl.password_variable.is_some());
-    let tokens = sources(sasl.token_file.is_some(), sasl.token_command.is_some());
+    let passwords = count_set(&[sasl.password_file.is_some(), sasl.password_variable.is_some()]);
+    let tokens = count_set(&[sasl.token_file.is_some(), sasl.token_command.is_some()]);
     let has_user = sasl.username.is_some();
+
     let advice = match sasl.mechanism {
         other if other != SaslMechanism::OauthBearer && sasl.extensions.is_some() => {
             "sasl.extensions requires sasl.mechanism=oauthbearer"
@@ -440,13 +458,15 @@ fn check_sasl(settings: &Settings) -> Result<(), ConfigError> {
 
 /// Checks the options that only some outputs support.
 fn check_scheme(settings: &Settings) -> Result<(), ConfigError> {
-    let (scheme, http) = (settings.target.scheme, &settings.http);
+    let scheme = settings.target.scheme;
+    let http = &settings.http;
     let is_http = scheme.api.is_some();
     let has_http = http.path.is_some()
         || http.query.is_some()
         || http.headers.is_some()
         || http.request_bytes_max.is_some();
     let standby = settings.standby();
+
     let (option, advice) = if has_http && !is_http {
         ("http.*", "these options require the http, otlp or elasticsearch output")
     } else if settings.sasl.extensions.is_some() && is_http {
@@ -460,6 +480,7 @@ fn check_scheme(settings: &Settings) -> Result<(), ConfigError> {
     } else {
         return Ok(());
     };
+
     contradiction((option, "(set)"), ("url", format!("{}://", scheme.name)), advice)
 }
 
@@ -469,6 +490,7 @@ fn check_http_credentials(settings: &Settings) -> Result<(), ConfigError> {
     let is_exposed = |name: &str| {
         headers::is_credential(name) && !settings.target.tls && !sasl.insecure_cleartext
     };
+
     // Headers from `OTEL_*` variables are exempt: they were set for their endpoint's scheme.
     for header in settings.http.headers.as_deref().and_then(headers::parse).unwrap_or_default() {
         let option = ("http.headers", &header.name);
@@ -480,6 +502,7 @@ fn check_http_credentials(settings: &Settings) -> Result<(), ConfigError> {
             return contradiction(option, url, CLEARTEXT);
         }
     }
+
     let mut parameters = settings.http.request.query.split('&').filter_map(|it| it.split_once('='));
     match parameters.find(|(name, _)| is_exposed(name)) {
         Some((name, _)) => contradiction(("http.query", name), url, CLEARTEXT),
@@ -489,9 +512,6 @@ fn check_http_credentials(settings: &Settings) -> Result<(), ConfigError> {
 
 fn check_proxy(settings: &Settings) -> Result<(), ConfigError> {
     let proxy = &settings.proxy;
-    let has_login = proxy.username.is_some()
-        || proxy.password_file.is_some()
-        || proxy.password_variable.is_some();
     if proxy.url.is_some() && !cfg!(feature = "http") {
         return Err(ConfigError::NotBuilt {
             option: "proxy.url",
@@ -499,6 +519,10 @@ fn check_proxy(settings: &Settings) -> Result<(), ConfigError> {
             feature: "http",
         });
     }
+
+    let has_login = proxy.username.is_some()
+        || proxy.password_file.is_some()
+        || proxy.password_variable.is_some();
     if has_login && (proxy.url.is_none() || proxy.login().is_none()) {
         return contradiction(
             ("proxy.username", proxy.username.as_deref().unwrap_or("(unset)")),
@@ -523,47 +547,54 @@ fn check_lanes(settings: &Settings) -> Result<(), ConfigError> {
 
 fn check_discovery(settings: &Settings) -> Result<(), ConfigError> {
     let transport = &settings.transport;
-    let chosen = ("discovery", transport.discovery.name());
-    let feature = match transport.discovery {
-        Discovery::Hosts => return Ok(()),
+    let option = "discovery";
+    let value = transport.discovery.name();
+
+    match transport.discovery {
         Discovery::File if transport.discovery_file.is_none() => {
             let advice = "set discovery.file to the path of the host list";
-            return contradiction(chosen, ("discovery.file", "(unset)"), advice);
+            contradiction((option, value), ("discovery.file", "(unset)"), advice)
         }
-        Discovery::File => return Ok(()),
-        Discovery::Srv => ("srv", cfg!(feature = "srv")),
-        Discovery::ZooKeeper => ("zookeeper", cfg!(feature = "zookeeper")),
-    };
-    if feature.1 {
-        return Ok(());
+        Discovery::Srv if !cfg!(feature = "srv") => {
+            Err(ConfigError::NotBuilt { option, value, feature: "srv" })
+        }
+        Discovery::ZooKeeper if !cfg!(feature = "zookeeper") => {
+            Err(ConfigError::NotBuilt { option, value, feature: "zookeeper" })
+        }
+        Discovery::Hosts | Discovery::File | Discovery::Srv | Discovery::ZooKeeper => Ok(()),
     }
-    Err(ConfigError::NotBuilt { option: chosen.0, value: chosen.1, feature: feature.0 })
+}
+
+fn count_set(are_set: &[bool]) -> usize {
+    are_set.iter().filter(|is_set| **is_set).count()
 }
 
 fn in_order(
-    shorter: (&'static str, Duration),
-    longer: (&'static str, Duration),
+    (shorter_option, shorter): (&'static str, Duration),
+    (longer_option, longer): (&'static str, Duration),
 ) -> Result<(), ConfigError> {
-    if shorter.1 <= longer.1 {
+    if shorter <= longer {
         return Ok(());
     }
+
     contradiction(
-        (shorter.0, display_duration(shorter.1)),
-        (longer.0, display_duration(longer.1)),
+        (shorter_option, display_duration(shorter)),
+        (longer_option, display_duration(longer)),
         "the first value must not exceed the second",
     )
 }
 
+/// Returns the error for two options, each given with its value, that conflict.
 fn contradiction(
-    option: (&'static str, impl ToString),
-    other: (&'static str, impl ToString),
+    (option, value): (&'static str, impl ToString),
+    (other, other_value): (&'static str, impl ToString),
     advice: &'static str,
 ) -> Result<(), ConfigError> {
     Err(ConfigError::Contradiction {
-        option: option.0,
-        value: option.1.to_string(),
-        other: other.0,
-        other_value: other.1.to_string(),
+        option,
+        value: value.to_string(),
+        other,
+        other_value: other_value.to_string(),
         advice,
     })
 }

@@ -311,6 +311,7 @@ impl Value for Severity {
 impl Value for Directives {
     fn parse(text: &str, _: &Kind) -> Option<Self> {
         let given = if text.trim().is_empty() { Self::default() } else { text.parse().ok()? };
+
         // Rules such as `shop=debug` ask for more from some loggers, not for everything from all.
         let adds_detail = given.lowest().is_some_and(|lowest| lowest.allows(Severity::Debug));
         let default = if adds_detail { Severity::Info } else { Severity::Trace };
@@ -340,10 +341,12 @@ pub(super) const SYNCS: &[&str] = &["none", "batch"];
 
 impl Value for Sync {
     fn parse(text: &str, kind: &Kind) -> Option<Self> {
-        match SYNCS.iter().position(|name| is_word(text, name)) {
-            Some(0) => Some(Sync::None),
-            Some(_) => Some(Sync::Batch),
-            None => Duration::parse(text, kind).map(Sync::Interval),
+        if is_word(text, "none") {
+            Some(Sync::None)
+        } else if is_word(text, "batch") {
+            Some(Sync::Batch)
+        } else {
+            Duration::parse(text, kind).map(Sync::Interval)
         }
     }
 }

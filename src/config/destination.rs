@@ -76,9 +76,10 @@ impl Destination {
     /// Returns the text that identifies this destination to programs, as in JSON output. Unlike the
     /// URL that `Display` writes for people, it includes the route.
     pub(crate) fn id(&self) -> String {
-        match self.is_local() {
-            true => self.to_string(),
-            false => format!("{}://{}", self.scheme, self.places.join(",")),
+        if self.is_local() {
+            self.to_string()
+        } else {
+            format!("{}://{}", self.scheme, self.places.join(","))
         }
     }
 
@@ -117,6 +118,7 @@ impl Destination {
         if self.is_local() {
             return Some(self.to_string()).filter(|url| !url.contains('?'));
         }
+
         let has_only_hosts = self.places.iter().all(|place| parse_host(place, 1).is_ok());
         let is_valid = has_only_hosts && crate::primitives::names::is_topic(topic);
         is_valid.then(|| format!("{self}/{topic}"))
@@ -124,27 +126,34 @@ impl Destination {
 
     /// Parses a slot's `destination` file. Returns `None` if it is malformed.
     pub fn parse(text: &str) -> Option<Self> {
-        let local = match text.strip_prefix(LOCAL).and_then(|url| url.split_once("://")) {
-            Some((scheme @ "file", path)) => Some((scheme, format!("file={path}"), "")),
+        let local_url = text.strip_prefix(LOCAL).and_then(|url| url.split_once("://"));
+        match local_url {
+            Some(("file", path)) => Self::local("file", format!("file={path}"), ""),
             Some((scheme @ ("stdout" | "stderr"), stream)) => {
-                Some((scheme, format!("file=/dev/{scheme}"), stream))
+                Self::local(scheme, format!("file=/dev/{scheme}"), stream)
             }
-            _ => None,
-        };
-        if let Some((scheme, place, stream)) = local {
-            let stream = stream.to_owned();
-            return is_place(&place).then(|| Self {
-                scheme: scheme.to_owned(),
-                places: vec![place],
-                stream,
-            });
+            Some(_) | None => Self::parse_servers(text),
         }
+    }
+
+    fn local(scheme: &str, place: String, stream: &str) -> Option<Self> {
+        if !is_place(&place) {
+            return None;
+        }
+        Some(Self { scheme: scheme.to_owned(), places: vec![place], stream: stream.to_owned() })
+    }
+
+    fn parse_servers(text: &str) -> Option<Self> {
         let (scheme, places) = text.split_once("://")?;
+        let places: Vec<String> = places.split(',').map(str::to_owned).collect();
+
         let plain = scheme.strip_suffix(TLS_SUFFIX).unwrap_or(scheme);
         let is_known = SCHEMES.iter().any(|known| known.name == plain);
-        let places: Vec<String> = places.split(',').map(str::to_owned).collect();
-        let is_good = is_known && places.iter().all(|place| is_place(place));
-        is_good.then(|| Self { scheme: scheme.to_owned(), places, stream: String::new() })
+        if !is_known || !places.iter().all(|place| is_place(place)) {
+            return None;
+        }
+
+        Some(Self { scheme: scheme.to_owned(), places, stream: String::new() })
     }
 
     /// Returns whether the output assigns records to partitions by their keys.
@@ -168,7 +177,8 @@ impl Destination {
     /// Returns the hash of the HTTP request path, query and tenant, which select where a server
     /// stores the records. Returns `None` if they are the defaults.
     pub(crate) fn route(&self) -> Option<&str> {
-        Some(split_route(self.places.first()?)?.1)
+        let (_, route) = split_route(self.places.first()?)?;
+        Some(route)
     }
 
     /// Returns the path of a `file://` destination.
@@ -185,7 +195,8 @@ impl Destination {
 /// Writes the URL of the servers or the file, without the topic and the route.
 impl fmt::Display for Destination {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (mut hosts, mut query) = (Vec::new(), String::new());
+        let mut hosts = Vec::new();
+        let mut query = String::new();
         for place in &self.places {
             let place = split_route(place).map_or(place.as_str(), |(place, _)| place);
             match (self.scheme.as_str(), place.split_once('=')) {
@@ -206,6 +217,7 @@ impl fmt::Display for Destination {
                 _ => hosts.push(place),
             }
         }
+
         write!(f, "{}://{}{query}", self.scheme, hosts.join(","))
     }
 }
@@ -223,19 +235,21 @@ impl Adopter {
 
     /// Returns whether the client may adopt an orphaned spool whose destination is `left`.
     pub fn takes(&self, left: &Destination) -> bool {
-        let is_one_of = |places: &[String]| left.places.iter().any(|place| places.contains(place));
-        let own = &self.own.stream;
+        let own_stream = &self.own.stream;
         let is_own = self.own.shares_url(left)
-            && (own.is_empty() || StandardStream::may_adopt(own, &left.stream));
-        is_own
-            || is_one_of(&self.former) && !self.is_downgrade(left)
-            || self.former_file(left).is_some()
+            && (own_stream.is_empty() || StandardStream::may_adopt(own_stream, &left.stream));
+        let has_former_host = left.places.iter().any(|place| self.former.contains(place));
+        let is_redirected = has_former_host && !self.is_downgrade(left);
+
+        is_own || is_redirected || self.former_file(left).is_some()
     }
 
     /// Returns the log file of `left` if it is that of an earlier run, whose path differs from this
     /// client's only in its numbers, such as a date or a process ID. Its records belong there.
     pub(crate) fn former_file(&self, left: &Destination) -> Option<PathBuf> {
-        let (own, other) = (self.own.file()?, left.file()?);
+        let own = self.own.file()?;
+        let other = left.file()?;
+
         let is_redirected = left.places.iter().any(|place| self.former.contains(place));
         let is_former = own != other && without_numbers(&own) == without_numbers(&other);
         (is_former && !is_redirected).then(|| other.into())

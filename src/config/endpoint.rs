@@ -34,22 +34,28 @@ pub(super) fn split(paths: Paths, path: &str, is_prefixed: bool) -> (Option<Stri
     if names_topic && !is_prefixed {
         return (None, path);
     }
+
     let trimmed = path.trim_end_matches('/');
-    let below = |base: &str, suffix: &str| match base {
-        "" => None,
-        base if format!("/{base}").ends_with(suffix) => Some(format!("/{base}")),
-        base => Some(format!("/{base}{suffix}")),
-    };
     match paths {
         Paths::Whole => (Some(format!("/{path}")), ""),
-        Paths::Base(suffix) => (below(trimmed, suffix), ""),
+        Paths::Base(suffix) => (path_below(trimmed, suffix), ""),
         Paths::BaseAndIndex(suffix) => {
             let (base, last) = trimmed.rsplit_once('/').unwrap_or(("", trimmed));
             let has_suffix = suffix.strip_prefix('/') == Some(last);
             let index = if has_suffix { base.rsplit('/').next().unwrap_or("") } else { last };
-            (below(base, suffix), index)
+            (path_below(base, suffix), index)
         }
     }
+}
+
+/// Returns `/base` with `suffix` at its end once, or `None` for an empty base.
+fn path_below(base: &str, suffix: &str) -> Option<String> {
+    if base.is_empty() {
+        return None;
+    }
+
+    let path = format!("/{base}");
+    Some(if path.ends_with(suffix) { path } else { path + suffix })
 }
 
 /// Whether a path, without its first slash, is a well-known OTLP endpoint.

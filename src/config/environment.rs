@@ -29,6 +29,7 @@ impl Variable {
         let unquoted = without_quotes(given.as_bytes().trim_ascii());
         let value = unquoted.unwrap_or(given.as_bytes());
         let is_set = !value.trim_ascii().is_empty();
+
         let warning = unquoted.map(|_| {
             let name = excerpt(name);
             format!("the value of {name} is in quotes, and is used without them; remove the quotes")
@@ -52,6 +53,7 @@ pub(super) fn split_destination(variable: &str) -> (String, String) {
     let Some(rest) = variable.strip_prefix(DESTINATION_VARIABLE_PREFIX) else {
         return (String::new(), variable.to_owned());
     };
+
     let (name, option) = rest.split_once('_').unwrap_or((rest, "URL"));
     (
         format!("{}{}.", DESTINATION_PREFIX, name.to_ascii_lowercase()),
@@ -80,11 +82,14 @@ pub(super) fn is_of_a_service(variable: &str, value: &str) -> bool {
         let is_number = words.next().is_some_and(|word| word.parse::<u16>().is_ok());
         is_number && matches!(words.next(), Some("TCP" | "UDP" | "SCTP"))
     };
-    variable.ends_with("_SERVICE_HOST")
+
+    let is_service_variable = variable.ends_with("_SERVICE_HOST")
         || variable.ends_with("_SERVICE_PORT")
-        || variable.contains("_SERVICE_PORT_")
-        || variable.ends_with("_PORT") && value.contains("://")
-        || variable.split("_PORT_").skip(1).any(names_port)
+        || variable.contains("_SERVICE_PORT_");
+    // As in Docker's links: `NAME_PORT=tcp://10.0.0.11:6379` and `NAME_PORT_6379_TCP_ADDR`.
+    let is_link_url = variable.ends_with("_PORT") && value.contains("://");
+    let is_link_of_port = variable.split("_PORT_").skip(1).any(names_port);
+    is_service_variable || is_link_url || is_link_of_port
 }
 
 #[cfg(test)]

@@ -138,6 +138,7 @@ pub(super) fn nearest<'a>(name: &str, known: impl Iterator<Item = &'a str>) -> O
     if name.len() > EXCERPT_CHARS_MAX {
         return None;
     }
+
     let name = name.to_ascii_lowercase();
     let distance = |known: &str| strsim::levenshtein(&name, &known.to_ascii_lowercase());
     known

@@ -63,9 +63,11 @@ fn read_text(path: &Path) -> Result<String, ConfigError> {
     let mut bytes = Vec::new();
     let file = File::open(path).map_err(ConfigError::Unreadable)?;
     file.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes).map_err(ConfigError::Unreadable)?;
+
     if bytes.len() as u64 > FILE_BYTES_MAX {
         return Err(ConfigError::File(format!("larger than {FILE_BYTES_MAX} bytes")));
     }
+
     String::from_utf8(bytes)
         .map_err(|error| ConfigError::File(format!("save it as UTF-8: {error}")))
 }
@@ -74,6 +76,7 @@ fn read_text(path: &Path) -> Result<String, ConfigError> {
 fn parse(text: &str) -> Result<Vec<(String, String)>, ConfigError> {
     let table = DeTable::parse(text)
         .map_err(|error| ConfigError::File(position(&error, text) + error.message()))?;
+
     let mut entries = Vec::new();
     flatten("", table.get_ref(), &mut entries)?;
     Ok(entries)

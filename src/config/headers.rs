@@ -2,17 +2,13 @@
 //!
 //! Neither `Debug` nor an error shows a value.
 //!
-//! `http.headers=Name:value,Name:value` adds or replaces headers, except those for framing. A value
-//! may end in `${file:PATH}` or `${env:NAME}`: one line, which is reloaded and removed from server
-//! error messages. Keep secrets there, not in the path or query.
+//! `http.headers=Name:value,Name:value` adds or replaces headers, except the [`RESERVED`] ones. A
+//! value may end in `${file:PATH}` or `${env:NAME}`. That part is one line, which is reloaded, and
+//! removed from a server's error messages.
 //!
-//! A header or query parameter is a credential if its name contains `auth`, `cookie`,
-//! `honeycomb-team`, `key`, `passw`, `secret` or `token`. Use TLS with it, or set
-//! `sasl.insecure_cleartext=true`.
-//!
-//! Any other header selects a tenant if its name contains `account`, `data`, `host`, `index`,
-//! `org`, `project`, `stream`, `tenant` or `user`. It is read only once, so that a reload cannot
-//! redirect spooled records; restart the application to change it.
+//! The name of a header decides how it is treated. A [credential](is_credential) needs TLS or
+//! `sasl.insecure_cleartext=true`. A header that [selects a tenant](selects_tenant) is read only
+//! once, so that a reload cannot redirect spooled records.
 
 use std::fmt;
 use std::path::PathBuf;
@@ -75,6 +71,7 @@ impl SecretSource {
                 .map(|value| Zeroizing::new(value.into_bytes()))
                 .map_err(|_| format!("{self} is not set, or not UTF-8"))?,
         };
+
         let line = bytes.strip_suffix(b"\n").unwrap_or(&bytes);
         let line = line.strip_suffix(b"\r").unwrap_or(line);
         if line.is_empty() || !is_value(line) {
@@ -108,7 +105,11 @@ pub struct HeaderTemplate {
 impl HeaderTemplate {
     pub(super) fn literal(name: &str, value: &str) -> Option<Self> {
         let is_reserved = RESERVED.iter().any(|reserved| name.eq_ignore_ascii_case(reserved));
-        (is_name(name) && !is_reserved && is_value(value.as_bytes())).then(|| Self {
+        if !is_name(name) || is_reserved || !is_value(value.as_bytes()) {
+            return None;
+        }
+
+        Some(Self {
             name: name.to_owned(),
             literal: Secret::copy_of(value.as_bytes()),
             source: None,
@@ -119,6 +120,7 @@ impl HeaderTemplate {
         let Some((literal, reference)) = value.split_once("${") else {
             return Self::literal(name, value).filter(|_| !value.is_empty());
         };
+
         let reference = reference.strip_suffix('}').filter(|rest| !rest.contains("${"))?;
         let source = match reference.split_once(':')? {
             ("file", path) => SecretSource::File(std::path::absolute(path).ok()?),
@@ -144,10 +146,12 @@ impl HeaderTemplate {
 
     /// Reads the current value.
     pub(crate) fn read(&self) -> Result<CustomHeader, String> {
-        let (name, literal) = (self.name.clone(), self.literal.expose());
+        let name = self.name.clone();
+        let literal = self.literal.expose();
         let secret = self.source.as_ref().map(SecretSource::read).transpose()?;
         let value = [literal, secret.as_ref().map_or(&[], Secret::expose)].concat();
         let value = Secret::new(Zeroizing::new(value));
+
         let mut secrets = Vec::from_iter(secret);
         if is_credential(&name) {
             // A server may quote the token without its scheme.
@@ -164,13 +168,19 @@ pub(super) fn parse(text: &str) -> Option<Vec<HeaderTemplate>> {
     if text.contains(char::is_control) {
         return None;
     }
+
     let mut pairs: Vec<(&str, String)> = Vec::new();
     for part in text.split(',') {
         match part.split_once([':', '=']).filter(|(name, _)| is_name(name.trim())) {
             Some((name, value)) => pairs.push((name.trim(), value.to_owned())),
-            None => pairs.last_mut()?.1.extend([",", part]),
+            None => {
+                let (_, value) = pairs.last_mut()?;
+                value.push(',');
+                value.push_str(part);
+            }
         }
     }
+
     let mut headers: Vec<HeaderTemplate> = Vec::new();
     for (name, value) in pairs {
         if headers.len() == HEADERS_MAX || headers.iter().any(|header| header.is_named(name)) {

@@ -27,6 +27,7 @@ impl From<&Settings> for Destination {
             let stream = settings.local.stream.map(|it| it.label()).unwrap_or_default();
             return Self { scheme, places: vec![place], stream };
         }
+
         let suffix = if target.tls { TLS_SUFFIX } else { "" };
         let scheme = format!("{}{suffix}", target.scheme.name);
         let hosts = target.hosts.iter();
@@ -43,6 +44,7 @@ impl From<&Settings> for Destination {
                 hosts.map(|host| format!("zookeeper={}{path}", place(host))).collect()
             }
         };
+
         let route = route(settings);
         Self {
             scheme,
@@ -58,10 +60,12 @@ impl From<&Settings> for Adopter {
         let port = settings.target.port();
         let spelled =
             |text: &str| parse_host(text, port).map_or(text.to_owned(), |host| place(&host));
+
         let own = Destination::from(settings);
         // A plain former host matches only spools with our request path, query and tenant, or the
         // default ones. To match others, the entry must include their `/route=` suffix.
         let former = former.map(spelled).flat_map(|place| [routed(&place, own.route()), place]);
+
         Self {
             former: former.collect(),
             own,

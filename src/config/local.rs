@@ -11,6 +11,7 @@ pub(super) const DEFAULT_TOPIC: &str = "logs";
 /// Reads a URL without its query. `None` if the scheme is not local.
 pub(super) fn parse(url: &str) -> Result<Option<(&'static Scheme, LocalTarget)>, ConfigError> {
     let Some((scheme, rest)) = url.split_once("://") else { return Ok(None) };
+
     let problem = match (scheme.to_ascii_lowercase().as_str(), rest) {
         ("stdout", "" | "/") => return Ok(Some((&schemes::STDOUT, LocalTarget::Stdout))),
         ("stderr", "" | "/") => return Ok(Some((&schemes::STDERR, LocalTarget::Stderr))),

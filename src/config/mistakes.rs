@@ -21,6 +21,7 @@ pub(super) fn find(config: &Config) -> Vec<String> {
     if let Some(origin) = &config.origin {
         warnings.extend(misplaced_options(origin.text()));
     }
+
     warnings.extend(value(config, "level").split(',').filter_map(level_as_name));
     warnings.extend(misseparated_names(value(config, "redact")));
     for option in ["spool.dir", "ring.dir"] {
@@ -68,11 +69,13 @@ fn misplaced_options(url: &str) -> Option<String> {
         let (destination, option) = additional::split(name)?;
         (option == URL && value.contains('?')).then_some(destination)
     })?;
+
     let is_client_wide = |name: &str| {
         OPTIONS.iter().any(|spec| spec.name == name && additional::is_client_wide(spec))
     };
     let (option, _) =
         pairs.find(|(name, _)| additional::split(name).is_none() && !is_client_wide(name))?;
+
     let option = excerpt(option);
     Some(format!(
         "the option `{option}` follows the URL of the destination `{destination}`, but belongs to \
@@ -94,9 +97,11 @@ fn level_as_name(directive: &str) -> Option<String> {
             excerpt(directive)
         ));
     }
+
     if word.contains('=') || LEVEL_WORDS.contains(&word.as_str()) {
         return None;
     }
+
     let fix = match word.rsplit_once(':') {
         Some((name, level)) if LEVEL_WORDS.contains(&level) && !name.ends_with(':') => {
             format!("{}={level}", &directive[..name.len()])
@@ -105,6 +110,7 @@ fn level_as_name(directive: &str) -> Option<String> {
         _ if SWITCHES.contains(&word.as_str()) => "off, or a level such as info".to_owned(),
         _ => nearest(&word, LEVEL_WORDS.into_iter())?,
     };
+
     let name = excerpt(directive);
     Some(format!(
         "level: `{name}` is no level, so it enables every record of a logger with that name; \
@@ -117,6 +123,7 @@ fn literal_placeholder(path: &str) -> Option<String> {
     let (_, name) = path.rsplit_once('/')?;
     let has_braces = |text: &str| text.split_once('{').is_some_and(|(_, rest)| rest.contains('}'));
     let has_format = name.split('%').skip(1).any(|rest| rest.starts_with(PLACEHOLDER_LETTERS));
+
     let advice = if path.contains("${") || name.starts_with('$') {
         "variables are not expanded"
     } else if name.split_once('&').is_some_and(|(_, rest)| rest.contains('=')) {

@@ -70,9 +70,11 @@ impl OptionSpec {
     pub(super) fn invalid_value(&self, text: &str) -> ConfigError {
         let advice = advice(text, &self.accepts.kind).or_else(|| (self.explain)(text));
         let advice = advice.map_or(String::new(), |it| format!("; {it}"));
+
         // A user may pass the secret itself where its file or variable is expected.
         let is_hidden =
             self.is_confidential || self.name == "sasl.extensions" || is_credential(self.name);
+
         ConfigError::InvalidValue {
             option: self.name,
             value: quoting::value(if is_hidden { Confidential::HIDDEN } else { text }),
@@ -89,8 +91,8 @@ pub(super) fn default_of<T: Value>(text: &str, accepts: &Accepts) -> T {
 /// Generates a struct for each group with a field for each option, their defaults, the table of
 /// [`OptionSpec`]s, and the accessors of their fields.
 ///
-/// An option that has another meaning if it is set to its default names an [`IsSet`] field after
-/// `=>`. The fields after `and` are derived once all options are known.
+/// If it matters whether an option was set explicitly, even to its default value, its entry names
+/// an [`IsSet`] field after `=>`. The fields after `and` are derived once all options are known.
 macro_rules! options {
     ($(
         $(#[doc = $group_doc:literal])+

@@ -13,6 +13,7 @@ pub(super) fn decode(text: &str) -> Result<String, ConfigError> {
             rest = after;
             continue;
         }
+
         let (Some(high), Some(low)) = (hex(after.first()), hex(after.get(1))) else {
             return Err(ConfigError::Url(format!(
                 "`{}` has a % without two hexadecimal digits",
@@ -22,6 +23,7 @@ pub(super) fn decode(text: &str) -> Result<String, ConfigError> {
         bytes.push(high << 4 | low);
         rest = &after[2..];
     }
+
     match String::from_utf8(bytes) {
         Ok(text) => Ok(text),
         Err(_) => {
@@ -37,10 +39,11 @@ pub(super) fn escape_time_formats(text: &str) -> String {
     let mut is_in_format = false;
     for (at, character) in text.char_indices() {
         let rest = &text[at..];
-        is_in_format = rest.starts_with("{time:") || is_in_format && character != '}';
+        is_in_format = rest.starts_with("{time:") || (is_in_format && character != '}');
         escaped.push(character);
-        if is_in_format && character == '%' && !rest.starts_with("%20") && !rest.starts_with("%25")
-        {
+
+        let is_escape = rest.starts_with("%20") || rest.starts_with("%25");
+        if is_in_format && character == '%' && !is_escape {
             escaped.push_str("25");
         }
     }
@@ -53,6 +56,7 @@ pub(super) fn escape_fields(text: &str) -> String {
     if text.contains("%25") && decode(text).is_ok() {
         return text.to_owned();
     }
+
     let escape = |piece: &str| {
         let mut escaped = String::new();
         for (at, character) in piece.char_indices() {
@@ -63,6 +67,7 @@ pub(super) fn escape_fields(text: &str) -> String {
         }
         escaped
     };
+
     Vec::from_iter(text.split("%%").map(escape)).join("%25%25")
 }
 

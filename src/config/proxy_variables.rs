@@ -34,6 +34,7 @@ impl ProxyVariables {
         if !scheme.eq_ignore_ascii_case("http") {
             return None;
         }
+
         let (login, server) = rest.rsplit_once('@').unwrap_or(("", rest));
         let proxy = parse_host(server.trim_end_matches('/'), 80).ok()?;
 

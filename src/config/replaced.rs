@@ -65,9 +65,11 @@ pub(super) fn resolve(config: &Config, target: &Target) -> Result<Config, Config
     let rules = Rules { config, target };
     let mut resolved = Config { assignments: Vec::new(), ..config.clone() };
     let mut ignored = Vec::new();
+
     for spec in OPTIONS {
         let Some(given) = rules.winner(spec.name, |_| true) else { continue };
         let Some(origin) = rules.replaced_origin(given) else { continue };
+
         if !check::is_usable(spec.name, &config.groups, target) {
             // It describes another kind of output, which is no mistake to report.
             resolved.groups.set(spec, spec.default)?;
@@ -87,6 +89,7 @@ pub(super) fn resolve(config: &Config, target: &Target) -> Result<Config, Config
             ignored.push(spec.name);
         }
     }
+
     let client = &mut resolved.groups.client;
     if !ignored.is_empty() && !client.is_in_memory {
         client.ignored_variables.push(format!(
@@ -214,6 +217,7 @@ impl Rules<'_> {
         is_for_server && !self.trusts_target(origin)
     }
 
+    /// Returns the assignment of `option` that takes precedence among those that reach the target.
     fn credential(&self, option: &str) -> Option<&Assignment> {
         self.winner(option, |it| !self.stays_with_its_url(it))
     }

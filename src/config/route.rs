@@ -20,33 +20,40 @@ use crate::primitives::sort;
 /// Changing how it is computed would prevent the adoption of existing slots.
 pub(super) fn route(settings: &Settings) -> Option<String> {
     let HttpSettings { request, templates, .. } = &settings.http;
-    let mut parts: Vec<Vec<u8>> = request
-        .query
-        .split('&')
-        .filter(|pair| !pair.is_empty() && !pair.split('=').next().is_some_and(is_credential))
-        .map(|pair| format!("?{}", decode(pair).as_deref().unwrap_or(pair)))
-        .chain(request.path.clone())
-        .map(String::into_bytes)
-        .chain(templates.iter().filter_map(header_identity))
-        .collect();
+    let mut parts: Vec<Vec<u8>> = Vec::new();
+    for pair in request.query.split('&') {
+        let is_secret = pair.split('=').next().is_some_and(is_credential);
+        if !pair.is_empty() && !is_secret {
+            parts.push(format!("?{}", decode(pair).as_deref().unwrap_or(pair)).into_bytes());
+        }
+    }
+    parts.extend(request.path.clone().map(String::into_bytes));
+    parts.extend(templates.iter().filter_map(header_identity));
     if parts.is_empty() {
         return None;
     }
+
     let sasl = &settings.sasl;
     if sasl.mechanism != SaslMechanism::None {
         let token_file = sasl.token_file.as_ref().map(|path| path.display().to_string());
         let principal = sasl.username.clone().or(token_file);
         parts.extend(principal.map(|principal| format!("@{principal}").into_bytes()));
     }
+
     sort::ascending(&mut parts);
     let text = parts.join(&b'\n');
     Some(format!("{:08x}{:08x}", XxHash32::oneshot(0, &text), XxHash32::oneshot(1, &text)))
 }
 
+/// Returns what a header adds to the hash: its name, and its value or the source of its secret.
 fn header_identity(header: &HeaderTemplate) -> Option<Vec<u8>> {
-    let (name, literal) = (header.name.to_ascii_lowercase(), header.literal.expose());
+    let name = header.name.to_ascii_lowercase();
+    if matches!(name.as_str(), "content-type" | "user-agent") {
+        return None;
+    }
+
+    let literal = header.literal.expose();
     let value = match &header.source {
-        _ if matches!(name.as_str(), "content-type" | "user-agent") => return None,
         Some(SecretSource::File(path)) => [literal, b"\0", path.as_os_str().as_bytes()].concat(),
         Some(SecretSource::Variable(variable)) => [literal, b"\0", variable.as_bytes()].concat(),
         None if !is_credential(&name) => literal.to_vec(),

@@ -63,16 +63,24 @@ impl Service {
 
     /// Returns the destination that seems to have replaced that of an orphan without an heir.
     pub(crate) fn successor(&self, left: Left<'_>) -> Option<&Member> {
+        // If several destinations have the orphan's server, only the user knows the right one.
+        let is_ambiguous = self.members.iter().any(|it| it.adopter.takes(left.destination));
+        if is_ambiguous {
+            return None;
+        }
+
         let is_local = left.destination.is_local();
         let is_alike = |member: &&Member| member.adopter.destination().is_local() == is_local;
         let namesake = self.newcomers(left).find(|member| member.name == left.name);
         let alike =
             namesake.filter(is_alike).or_else(|| only(self.newcomers(left).filter(is_alike)));
-        // If several destinations have the orphan's server, only the user knows the right one.
-        let is_ambiguous = self.members.iter().any(|it| it.adopter.takes(left.destination));
+        if alike.is_some() {
+            return alike;
+        }
+
         // A file can still be written, unlike a server that a file has replaced.
-        let replacement = namesake.filter(|_| !is_local && left.beside.is_empty());
-        alike.or(replacement).filter(|_| !is_ambiguous)
+        let was_only_server = !is_local && left.beside.is_empty();
+        if was_only_server { namesake } else { None }
     }
 
     /// Returns the destinations that the orphan's run did not have besides the orphan's own. The

@@ -45,11 +45,13 @@ pub(super) fn of(settings: &Settings, given: &Given) -> StoredUrl {
             _ => push(&mut text, spec.name, value),
         }
     }
+
     if let Some((host, port)) = settings.proxy.address() {
         push(&mut text, PROXY, &format!("http://{}", authority(&host, port)));
     } else if settings.proxy.follows_environment() {
         push(&mut text, PROXY, ENVIRONMENT);
     }
+
     let mut withheld = Vec::new();
     for option in WITHHELD.into_iter().filter(|option| is_set(option, settings)) {
         match without_secret(option, settings) {
@@ -71,13 +73,16 @@ fn push(url: &mut String, option: &str, value: &str) {
 pub(crate) fn parse(line: &str) -> Option<StoredUrl> {
     let mut words = line.split(' ');
     let text = words.next()?.to_owned();
+
     let is_stored = |name: &str| {
         [PATH, QUERY, HEADERS, PROXY].contains(&name)
             || OPTIONS.iter().any(|spec| spec.name == name && spec.is_stored_as_given())
     };
-    if !crate::config::url::parse(&text).ok()?.parameters.iter().all(|(name, _)| is_stored(name)) {
+    let parameters = crate::config::url::parse(&text).ok()?.parameters;
+    if !parameters.iter().all(|(name, _)| is_stored(name)) {
         return None;
     }
+
     let withheld = words.map(|word| WITHHELD.into_iter().find(|option| *option == word));
     Some(StoredUrl { text, withheld: withheld.collect::<Option<_>>()? })
 }
@@ -95,7 +100,8 @@ fn without_options(settings: &Settings) -> String {
         Some(stream @ (LocalTarget::Stdout | LocalTarget::Stderr)) => format!("{stream}://"),
         None => {
             let hosts = target.hosts.iter().map(|(host, port)| authority(host, *port));
-            let (hosts, topic) = (Vec::from_iter(hosts).join(","), escape(&settings.topic));
+            let hosts = Vec::from_iter(hosts).join(",");
+            let topic = escape(&settings.topic);
             let tls = if target.tls { "+tls" } else { "" };
             format!("{}{tls}://{hosts}/{topic}", target.scheme.name)
         }
@@ -129,13 +135,15 @@ fn without_secret(option: &str, settings: &Settings) -> Option<String> {
 
 /// Returns a header in the syntax of `http.headers`, unless it may hold a secret.
 fn header_text(header: &HeaderTemplate) -> Option<String> {
-    let (name, literal) = (&header.name, str::from_utf8(header.literal.expose()).ok()?);
+    let name = &header.name;
+    let literal = str::from_utf8(header.literal.expose()).ok()?;
     let reference = match &header.source {
         Some(SecretSource::File(path)) => format!("${{file:{}}}", path.display()),
         Some(SecretSource::Variable(variable)) => format!("${{env:{variable}}}"),
         None if is_credential(name) => return None,
         None => String::new(),
     };
+
     let is_tenant = selects_tenant(name) && literal.len() <= WORD_BYTES_MAX;
     // The scheme in front of a credential, such as `ApiKey`.
     let is_scheme = header.source.is_some() && literal.split([' ', '=']).all(is_word);
@@ -154,8 +162,10 @@ fn is_plain(text: &str) -> bool {
 }
 
 fn is_word(text: &str) -> bool {
-    text.len() <= WORD_BYTES_MAX && text.bytes().all(|byte| byte.is_ascii_lowercase())
-        || text.len() <= MIXED_WORD_BYTES_MAX && text.bytes().all(|byte| byte.is_ascii_alphabetic())
+    let is_lower_case = text.bytes().all(|byte| byte.is_ascii_lowercase());
+    let is_alphabetic = text.bytes().all(|byte| byte.is_ascii_alphabetic());
+    let bytes_max = if is_lower_case { WORD_BYTES_MAX } else { MIXED_WORD_BYTES_MAX };
+    is_alphabetic && text.len() <= bytes_max
 }
 
 /// A tool has another working directory than the application.

@@ -65,6 +65,7 @@ pub(super) fn parse_hosts(authority: &str, port: u16) -> Result<Vec<(String, u16
         if hosts.contains(&host) {
             return Err(ConfigError::Url(format!("the host `{}` is given twice", excerpt(text))));
         }
+
         hosts.push(host);
         if hosts.len() > HOSTS_MAX {
             return Err(ConfigError::Url(format!("more than {HOSTS_MAX} hosts")));
@@ -81,5 +82,5 @@ pub(super) fn parse_proxy(url: &str) -> Option<(String, u16)> {
 /// Returns whether `text` is a valid host, or a discovery source such as `srv=NAME` or `file=PATH`.
 pub(super) fn is_place(text: &str) -> bool {
     let is_source = SOURCES.iter().any(|source| text.starts_with(source));
-    is_source && !text.contains(char::is_control) || parse_host(text, 1).is_ok()
+    (is_source && !text.contains(char::is_control)) || parse_host(text, 1).is_ok()
 }

@@ -34,19 +34,26 @@ pub(super) struct Url {
 /// Reads a URL.
 pub(super) fn parse(url: &str) -> Result<Url, ConfigError> {
     let (base, query) = url.trim().split_once('?').unwrap_or((url.trim(), ""));
+    // `split` reports a URL that is too long or has a fragment.
     if url.len() <= URL_BYTES_MAX
         && !url.contains('#')
         && let Some((scheme, place)) = local::parse(base)?
     {
-        let (target, parameters) = (Target::new(scheme, false, Vec::new()), parse_query(query)?);
-        let (topic, request) = Default::default();
-        return Ok(Url { target, place: Some(place), topic, request, parameters });
+        return Ok(Url {
+            target: Target::new(scheme, false, Vec::new()),
+            place: Some(place),
+            topic: String::new(),
+            request: HttpOptions::default(),
+            parameters: parse_query(query)?,
+        });
     }
+
     // Heroku's `KAFKA_URL` repeats the scheme for each broker.
     let repeats =
         if base.starts_with("kafka+ssl://") { base.matches(NEXT_BROKER).count() } else { 0 };
     let url = url.replacen(NEXT_BROKER, ",", repeats);
-    let [scheme, authority, path, query] = split(&url)?;
+
+    let Parts { scheme, authority, path, query } = split(&url)?;
     let (target, is_prefixed) = parse_target(scheme, authority, path)?;
     let (topic, options, request) = match target.scheme.api {
         Some(api) => {
@@ -62,7 +69,10 @@ pub(super) fn parse(url: &str) -> Result<Url, ConfigError> {
     if target.hosts.is_empty() && request != HttpOptions::default() {
         return problem("otlp:// without a host takes only a service name and options".to_owned());
     }
-    let (mut topic, mut parameters) = (decode(topic)?, parse_query(&options)?);
+
+    let mut topic = decode(topic)?;
+    let mut parameters = parse_query(&options)?;
+    // A topic such as `shop-{date}` is a shorthand for an option.
     if let Some((option, value)) = target.scheme.dated
         && topic.ends_with(DATED)
     {
@@ -70,6 +80,7 @@ pub(super) fn parse(url: &str) -> Result<Url, ConfigError> {
         parameters.retain(|(name, _)| name != option);
         parameters.push((option.to_owned(), value.to_owned()));
     }
+
     Ok(Url { target, place: None, topic, request, parameters })
 }
 
@@ -79,20 +90,30 @@ pub(super) fn parse_otlp_endpoint(url: &str, is_base: bool) -> Result<Url, Confi
     if !["http://", "https://"].iter().any(|scheme| url.to_ascii_lowercase().starts_with(scheme)) {
         return problem("expected http:// or https://".to_owned());
     }
-    let [scheme, authority, path, query] = split(url)?;
+
+    let Parts { scheme, authority, path, query } = split(url)?;
     let (target, _) = parse_target(&format!("otlp+{scheme}"), authority, path)?;
-    let path = match is_base {
-        true => {
-            endpoint::split(Paths::Base(OTLP_PATH), path, true).0.unwrap_or(OTLP_PATH.to_owned())
-        }
-        false => format!("/{path}"),
+    let path = if is_base {
+        let (below_base, _) = endpoint::split(Paths::Base(OTLP_PATH), path, true);
+        below_base.unwrap_or(OTLP_PATH.to_owned())
+    } else {
+        format!("/{path}")
     };
+
     let request = request(Some(path), query.to_owned())?;
     Ok(Url { target, place: None, topic: String::new(), request, parameters: Vec::new() })
 }
 
-/// Returns the scheme, the authority, the path without its first slash, and the query.
-fn split(url: &str) -> Result<[&str; 4], ConfigError> {
+/// The parts of a network URL, before percent-decoding.
+struct Parts<'a> {
+    scheme: &'a str,
+    authority: &'a str,
+    /// Without its first slash.
+    path: &'a str,
+    query: &'a str,
+}
+
+fn split(url: &str) -> Result<Parts<'_>, ConfigError> {
     // Values from files and variables often end with a newline.
     let url = url.trim();
     if url.len() > URL_BYTES_MAX {
@@ -106,6 +127,7 @@ fn split(url: &str) -> Result<[&str; 4], ConfigError> {
                 .to_owned(),
         );
     }
+
     let Some((scheme, rest)) = url.split_once("://") else {
         // Shows an unexpanded variable, but no path or query, which may hold a token.
         let place = url.split('?').next().unwrap_or_default();
@@ -117,6 +139,7 @@ fn split(url: &str) -> Result<[&str; 4], ConfigError> {
             schemes()
         ));
     };
+
     if rest.contains('#') {
         return problem("fragments are not supported; write a literal `#` as %23".to_owned());
     }
@@ -125,15 +148,17 @@ fn split(url: &str) -> Result<[&str; 4], ConfigError> {
     if authority.ends_with(':') && path.starts_with('/') {
         return problem("a host has its own scheme, such as PLAINTEXT://; remove it".to_owned());
     }
-    Ok([scheme, authority, path, query])
+    Ok(Parts { scheme, authority, path, query })
 }
 
 /// Returns whether `url` may contain `user:password@`. A password may have an unescaped `/` or `?`,
 /// so every `@` counts, unless it is in the query of a URL whose hosts are valid.
 fn may_hold_password(url: &str) -> bool {
     let Some((before, _)) = url.split_once('@') else { return false };
-    let authority = || Some(before.split_once('?')?.0.split_once("://")?.1.split_once('/')?.0);
-    authority().is_none_or(|authority| parse_hosts(authority, 1).is_err())
+    let Some((base, _)) = before.split_once('?') else { return true };
+    let Some((_, place)) = base.split_once("://") else { return true };
+    let Some((authority, _)) = place.split_once('/') else { return true };
+    parse_hosts(authority, 1).is_err()
 }
 
 fn request(path: Option<String>, query: String) -> Result<HttpOptions, ConfigError> {
@@ -157,11 +182,15 @@ fn parse_target(scheme: &str, authority: &str, path: &str) -> Result<(Target, bo
         }
         (name, _) => (name, false, false),
     };
+
     let Some(known) = SCHEMES.iter().find(|known| known.name == name) else {
-        let (scheme, known) = (quoting::value(scheme), schemes());
+        let scheme = quoting::value(scheme);
+        let known = schemes();
         return problem(format!("the scheme `{scheme}` is not supported; expected one of {known}"));
     };
-    let port = if is_prefixed { [80, 443][usize::from(tls)] } else { known.port(tls) };
+
+    let web_port = if tls { 443 } else { 80 };
+    let port = if is_prefixed { web_port } else { known.port(tls) };
     let hosts = match (lower.as_str(), authority) {
         ("otlp", "") => Vec::new(),
         _ => parse_hosts(authority, port)?,
@@ -189,6 +218,7 @@ fn parse_query(query: &str) -> Result<Vec<(String, String)>, ConfigError> {
         if parameters.iter().any(|(earlier, _)| *earlier == name) {
             return problem(format!("the parameter `{}` is given twice", quoting::name(&name)));
         }
+
         let escape =
             if name.ends_with("rotate.pattern") { escape_fields } else { escape_time_formats };
         // Another library's pattern is full of `%` signs, and gets a warning of its own.
@@ -217,13 +247,15 @@ const URL_BYTES_MAX: usize = 64 << 10;
 /// A name that resembles an option is an error: the server would ignore it silently.
 fn split_query(query: &str) -> Result<(String, String), ConfigError> {
     let names = || OPTIONS.iter().map(|spec| spec.name);
-    let (mut options, mut forwarded) = (Vec::new(), Vec::new());
+    let mut options = Vec::new();
+    let mut forwarded = Vec::new();
     for pair in query.split('&').filter(|pair| !pair.is_empty()) {
         let name = decode(pair.split('=').next().unwrap_or_default())?;
         if names().any(|option| option == name) || name.starts_with(DESTINATION_PREFIX) {
             options.push(pair);
             continue;
         }
+
         let group = match name.split('.').next() {
             Some("ssl") => Some("tls"),
             Some("header" | "headers") => Some("http"),
@@ -241,6 +273,7 @@ fn split_query(query: &str) -> Result<(String, String), ConfigError> {
                 continue;
             }
         };
+
         return Err(ConfigError::Url(format!(
             "unknown option `{}`; {hint} To send it to the server, use http.query",
             quoting::name(&name)

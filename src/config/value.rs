@@ -184,7 +184,13 @@ impl Value for Duration {
 
 impl Value for bool {
     fn parse(text: &str, _: &Kind) -> Option<Self> {
-        [true, false].into_iter().find(|flag| is_word(text, if *flag { "true" } else { "false" }))
+        if is_word(text, "true") {
+            Some(true)
+        } else if is_word(text, "false") {
+            Some(false)
+        } else {
+            None
+        }
     }
 }
 
@@ -262,14 +268,17 @@ pub fn parse_duration(text: &str) -> Option<Duration> {
     if parse_number(text) == Some(0) {
         return Some(Duration::ZERO);
     }
+
     let mut micros = 0_u64;
     let mut rest = text.trim();
     loop {
         let unit = rest.find(|character: char| character.is_ascii_alphabetic())?;
         let next = rest[unit..].find(|character: char| character.is_ascii_digit());
         let (term, after) = rest.split_at(next.map_or(rest.len(), |next| unit + next));
+
         let value = scaled(term, &TIME_UNITS).or_else(|| scaled(term, &CALENDAR_UNITS))?;
         micros = micros.checked_add(value)?;
+
         if after.is_empty() {
             return Some(Duration::from_micros(micros));
         }
@@ -280,13 +289,16 @@ pub fn parse_duration(text: &str) -> Option<Duration> {
 /// A whole number without sign, unit or separators.
 pub(super) fn parse_number(text: &str) -> Option<u64> {
     let text = text.trim();
-    text.bytes().all(|byte| byte.is_ascii_digit()).then(|| text.parse().ok())?
+    // `parse` alone would accept a plus sign.
+    let has_only_digits = text.bytes().all(|byte| byte.is_ascii_digit());
+    if has_only_digits { text.parse().ok() } else { None }
 }
 
 /// Suggests unambiguous spellings for a size such as `64M`, whose unit could be decimal or binary.
 pub(super) fn advice(text: &str, kind: &Kind) -> Option<String> {
     let number = text.trim().strip_suffix(['k', 'K', 'm', 'M', 'g', 'G', 't', 'T'])?;
     let unit = text.trim()[number.len()..].to_ascii_uppercase();
+
     let valid = ["iB", "B"].into_iter().filter_map(|suffix| {
         let size = format!("{number}{unit}{suffix}");
         u64::parse(&size, kind).map(|bytes| format!("{size} ({bytes} bytes)"))
@@ -320,12 +332,17 @@ fn scaled(text: &str, units: &[(&str, u64)]) -> Option<u64> {
     let text = text.trim();
     let digits = text.bytes().take_while(|byte| byte.is_ascii_digit() || *byte == b'.').count();
     let (number, unit) = text.split_at(digits);
-    let factor = units.iter().find(|(name, _)| is_word(unit, name))?.1;
+    let (_, factor) = *units.iter().find(|(name, _)| is_word(unit, name))?;
+
     let (whole, fraction) = number.split_once('.').unwrap_or((number, "0"));
-    let parts = 10u64.checked_pow(u32::try_from(fraction.len()).ok()?)?;
-    let rest = fraction.parse::<u64>().ok()?.checked_mul(factor)?;
     let whole = whole.parse::<u64>().ok()?.checked_mul(factor)?;
-    if rest.is_multiple_of(parts) { whole.checked_add(rest / parts) } else { None }
+    let numerator = fraction.parse::<u64>().ok()?.checked_mul(factor)?;
+    let denominator = 10u64.checked_pow(u32::try_from(fraction.len()).ok()?)?;
+    if !numerator.is_multiple_of(denominator) {
+        return None;
+    }
+
+    whole.checked_add(numerator / denominator)
 }
 
 const BYTE_UNITS: [(&str, u64); 14] = [

@@ -25,6 +25,7 @@ pub(crate) fn encode(settings: &Settings) -> String {
     let mut push = |name: &str, value: &str| {
         line += &format!("&{name}={}", escape(value));
     };
+
     push("passthrough", &batch.passthrough.to_string());
     push("aliases", &batch.aliases.to_string());
     push("timestamps", batch.timestamps.name());
@@ -33,6 +34,7 @@ pub(crate) fn encode(settings: &Settings) -> String {
     for (name, value) in &batch.resource {
         push(&format!("resource.{}", escape(name)), value);
     }
+
     if batch.json_types {
         push("json.types", "true");
     }
@@ -43,9 +45,11 @@ pub(crate) fn encode(settings: &Settings) -> String {
         push("layout", local.layout.as_deref().unwrap_or_default());
         push("time_zone", local.time_zone.as_deref().unwrap_or_default());
     }
+
     if !settings.numbers_workers() {
         return line;
     }
+
     let named = batch.common_attributes().filter(|(name, _)| SERVICE_NAMES.contains(name)).last();
     push("service", named.map_or(&*settings.topic, |(_, service)| service));
     with_worker(&line, 0)
@@ -80,10 +84,12 @@ pub(crate) fn apply(line: &str, own: &Settings) -> Settings {
             _ => set(&mut settings.batch, &name, value),
         }
     }
+
     if own.target.scheme.makes_documents {
         // This output builds its documents when it sends, so the spool holds the text form.
         settings.batch.format = Format::Text;
     }
+
     settings.local.compiled_layout = None;
     settings.local.zone = Default::default();
     // The writer's zone may be missing on this host. If both name the same one, ours may come from
