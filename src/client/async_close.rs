@@ -44,6 +44,7 @@ impl Drop for Completion {
         state.is_over = true;
         let waker = state.waker.take();
         drop(state);
+
         if let Some(waker) = waker {
             waker.wake();
         }
@@ -55,6 +56,7 @@ pub(super) async fn close(client: Client, deadline: Duration) -> Result<Snapshot
     let completion = Completion(state.clone());
     let closing = client.clone();
     closers::start(move || completion.finish(closing.close(deadline)));
+
     let result = poll_fn(|context| state.lock().poll(context)).await;
     // Without a thread, blocking is better than leaving the records undelivered.
     result.unwrap_or_else(|| client.close(deadline))

@@ -27,17 +27,21 @@ impl Capture {
     /// `sends_types` says whether the output keeps the types of attributes.
     pub(super) fn take(&self, redact: Option<&str>, sends_types: bool) -> Vec<LoggedRecord> {
         let mut consumer = self.0.lock();
-        let (mut slice, mut records) = (Slice::default(), Vec::new());
+        let mut slice = Slice::default();
+        let mut records = Vec::new();
+
         // Like a flush, this covers the trails that errors have requested.
         consumer.mark();
         loop {
             let more = consumer.drain(&mut slice, LIMITS);
             let topics = consumer.arena().streams();
             let mut reader = Reader::new(redact).with_sites(None, sends_types);
-            records.extend(slice.iter().filter_map(|encoded| {
-                let view = reader.read_in(encoded.record, encoded.context.fields).ok()?;
-                Some((ticks_of(encoded.record), LoggedRecord::new(&view, &topics)))
-            }));
+            for encoded in slice.iter() {
+                if let Ok(view) = reader.read_in(encoded.record, encoded.context.fields) {
+                    records.push((ticks_of(encoded.record), LoggedRecord::new(&view, &topics)));
+                }
+            }
+
             consumer.seal(&mut slice);
             consumer.release(slice.positions());
             slice.clear();
@@ -46,6 +50,7 @@ impl Capture {
             }
         }
         consumer.reclaim_closed();
+
         sort::by_key(&mut records, |(time, _)| *time);
         records.into_iter().map(|(_, record)| record).collect()
     }
@@ -86,6 +91,7 @@ impl LoggedRecord {
             .to_strings(&mut strings)
             .pairs()
             .map(|(name, value)| (text(name), text(value)));
+
         Self {
             severity: view.severity,
             topic: topics.get(usize::from(view.stream.0)).cloned().unwrap_or_default(),

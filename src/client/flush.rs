@@ -112,14 +112,18 @@ impl Flushes {
         clock: Clock,
         timeout: Duration,
     ) -> Result<Completion, Error> {
-        let (start, waker) = (clock.moment(), Mutex::default());
-        let flush = Pending { request, clock, start, timeout, waker };
+        let start = clock.moment();
+        let flush = Pending { request, clock, start, timeout, waker: Mutex::default() };
+
         let mut pending = self.pending.lock();
         if pending.is_empty() {
-            let (pending, _blocked) = (self.pending.clone(), signals::block_all());
+            let pending = self.pending.clone();
+            // The thread inherits this mask.
+            let _blocked = signals::block_all();
             thread::start("logdrive-flush", move || complete(&pending))
                 .map_err(|error| Error::caused_by(Code::Io, error))?;
         }
+
         let flush = Arc::new(flush);
         pending.push(Arc::downgrade(&flush));
         Ok(Completion(flush))
@@ -133,7 +137,14 @@ fn complete(pending: &Mutex<Vec<Weak<Pending>>>) {
         let (over, waiting): (Vec<_>, Vec<_>) = live.partition(|flush| flush.is_over());
         list.extend(waiting.iter().map(Arc::downgrade));
         drop(list);
-        over.iter().filter_map(|flush| flush.waker.lock().take()).for_each(Waker::wake);
+
+        for flush in &over {
+            let waker = flush.waker.lock().take();
+            if let Some(waker) = waker {
+                waker.wake();
+            }
+        }
+
         // Requests complete in order.
         let Some(oldest) = waiting.first() else { return };
         oldest.request.wait_for_change(TIMER_RESOLUTION);

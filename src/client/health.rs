@@ -58,6 +58,7 @@ impl DestinationHealth {
         out.extend_from_slice(
             format!(",\"stats\":{},\"problems\":[", self.stats.to_json()).as_bytes(),
         );
+
         for (index, Problem { kind, message }) in self.problems.iter().enumerate() {
             let separator = if index == 0 { "" } else { "," };
             out.extend_from_slice(
@@ -66,6 +67,7 @@ impl DestinationHealth {
             json::write_string(&mut out, message.as_bytes());
             out.push(b'}');
         }
+
         out.extend_from_slice(b"]}");
         String::from_utf8_lossy(&out).into_owned()
     }

@@ -112,6 +112,7 @@ impl LevelFilter {
         if self.has(lowest, checked_from) && flags(self.bytes) & DISABLES_CALLS == flag {
             return;
         }
+
         self.change(|| {
             store(&self.bytes[LOWEST_AT..], &[lowest, checked_from]);
             store(&self.bytes[FLAGS_AT..], &[flags(self.bytes) & !DISABLES_CALLS | flag]);
@@ -167,6 +168,7 @@ pub fn update_table(index: usize, update: impl Fn(u8) -> Option<u8>) -> bool {
     let old = load(entry);
     let mut new = update(old);
     if new.is_some_and(|new| new != old) {
+        // Without access to the page, the closure does not run.
         new = None;
         change_page(|| {
             new = update(load(entry));
@@ -200,10 +202,12 @@ fn obtain_private() -> &'static Bytes {
             let _set_by_another_thread = link.set(Box::default());
             continue;
         };
+
         // Acquire: pairs with the drop of the previous level filter. Relaxed: a failure reads
         // nothing.
-        let (won, lost) = (Ordering::Acquire, Ordering::Relaxed);
-        if bytes[FLAGS_AT].compare_exchange(0, IN_USE, won, lost).is_ok() {
+        let claimed =
+            bytes[FLAGS_AT].compare_exchange(0, IN_USE, Ordering::Acquire, Ordering::Relaxed);
+        if claimed.is_ok() {
             return bytes;
         }
         link = next;
@@ -214,11 +218,13 @@ fn obtain_private() -> &'static Bytes {
 fn change_page(stores: impl FnOnce()) {
     let Some(writer) = Writer::new() else { return };
     stores();
+
     let first =
         filters(shared_page::page()).iter().find(|level_filter| needs_command(level_filter));
     let mut buffer = [0; 64];
     let _fits = write!(&mut buffer[..], "{FILE_PREFIX}{:016x}", first.map_or(0, address));
     let name = CStr::from_bytes_until_nul(&buffer).unwrap_or_default();
+
     if first.is_some() {
         let _reported_by_the_command = writer.share(name);
     } else {
@@ -286,10 +292,12 @@ impl ForeignPage {
             self.file.write_all_at(&[0], offset + CHECKED_FROM_AT as u64)?;
             let lowest = lowest.min(load(&level_filter[LOWEST_AT]));
             self.file.write_all_at(&[lowest], offset + LOWEST_AT as u64)?;
+
             let index =
                 u16::from_le_bytes([0, 1].map(|at| load(&level_filter[TABLE_INDEX_AT + at])));
             let entry = self.content[..TABLE_ENTRIES].get(usize::from(index)).map_or(0, load);
             if entry != 0 {
+                // One bit for each of the six severities, without those below `lowest`.
                 let severities = 0b11_1111 >> lowest.min(7) << lowest.min(7);
                 self.file.write_all_at(&[entry | severities], index.into())?;
             }

@@ -57,22 +57,26 @@ fn clients() -> &'static Mutex<Clients> {
 impl SharedHandle {
     pub(crate) fn take(config: &Config, start: Start, stream: Option<&str>) -> Result<Self, Error> {
         let settings = config.settings()?;
+
         // These are dropped after the lock is released, because dropping the last one takes it.
         let mut in_use = Vec::new();
         let mut clients = clients().lock();
         clients.in_use.retain(|shared| shared.strong_count() > 0);
         in_use.extend(clients.in_use.iter().filter_map(Weak::upgrade));
+
         for shared in &in_use {
             if let Some(logger) = logger_of(&shared.client, &settings, stream)? {
                 return Ok(Self { shared: shared.clone(), logger });
             }
         }
+
         for index in 0..clients.lingering.len() {
             if let Some(logger) = logger_of(&clients.lingering[index].client, &settings, stream)? {
                 let client = clients.lingering.remove(index).client;
                 return Ok(clients.share(client, logger));
             }
         }
+
         if let Some(stream) = stream {
             Client::check_stream_name(stream)?;
         }
@@ -100,6 +104,7 @@ impl SharedHandle {
         if !is_flushed || exit::has_begun() {
             return is_flushed;
         }
+
         if self.stop_sharing_if_last() {
             let _reported_as_a_warning = self.client().clone().close(CLOSE_TIMEOUT);
         }
@@ -121,8 +126,11 @@ impl SharedHandle {
         if self.stop_sharing_if_last() {
             return client.clone().close_interruptibly(deadline, go_on);
         }
+
         let occasion = deadline.map_or(Occasion::Close, Occasion::Timeout);
-        if !client.request_flush().is_none_or(|request| request.wait(occasion, &mut go_on)) {
+        let is_flushed =
+            client.request_flush().is_none_or(|request| request.wait(occasion, &mut go_on));
+        if !is_flushed {
             return Err(client.timeout_error());
         }
         client.check_drops()
@@ -152,6 +160,7 @@ impl Clients {
     fn linger(&mut self, client: &Client) -> bool {
         let ticket = self.next_ticket;
         self.next_ticket += 1;
+
         // During exit it stays open for the exit flush, which all clients share.
         if !exit::has_begun() {
             if self.lingering.len() >= LINGERING_MAX {
@@ -162,6 +171,7 @@ impl Clients {
                 return false;
             }
         }
+
         self.lingering.push(Lingering { ticket, client: client.clone() });
         true
     }
@@ -176,9 +186,11 @@ impl Drop for Shared {
         if self.client.is_closed() {
             return;
         }
+
         let has_pipeline = self.client.process().is_some_and(|it| it.flusher().is_some());
-        let stays_open = has_pipeline || exit::has_begun();
-        if !(stays_open && clients().lock().linger(&self.client)) {
+        let may_linger = has_pipeline || exit::has_begun();
+        let lingers = may_linger && clients().lock().linger(&self.client);
+        if !lingers {
             let _reported_as_a_warning = self.client.clone().close(Duration::ZERO);
         }
     }
@@ -198,6 +210,7 @@ fn logger_of(
     if !is_suitable {
         return Ok(None);
     }
+
     match stream.map_or(Ok(Logger::clone(client)), |stream| client.stream(stream)) {
         Err(error) if error.code() == Code::TooManyStreams => Ok(None),
         result => result.map(Some),
@@ -209,10 +222,12 @@ fn close_unless_shared(client: &Client, ticket: u64) {
     let mut lingers = || !exit::has_begun() && clients().lock().position_of(ticket).is_some();
     let request = client.request_flush();
     let is_flushed = request.is_none_or(|request| request.wait(Occasion::Close, &mut lingers));
+
     let mut clients = clients().lock();
     let Some(index) = clients.position_of(ticket).filter(|_| !exit::has_begun()) else { return };
     clients.lingering.remove(index);
     drop(clients);
+
     let timeout = if is_flushed { CLOSE_TIMEOUT } else { Duration::ZERO };
     let _reported_as_a_warning = client.clone().close(timeout);
 }

@@ -90,11 +90,13 @@ impl Site {
     pub(super) fn register(&self, descriptor: &Descriptor<'_>, kinds: &[Kind]) -> Option<SiteId> {
         let id = descriptor.register_in_module(kinds, self.module.as_bytes())?;
         captions::mark_constant(id.index());
+
         let is_first = self.kinds.iter().zip(PackedKinds::of(kinds).0).all(|(word, packed)| {
             let set = |old| (old == 0 || old == packed).then_some(packed);
             // Relaxed: published by the ID.
             word.fetch_update(Ordering::Relaxed, Ordering::Relaxed, set).is_ok()
         });
+
         if is_first {
             // Release: pairs with `cached`.
             self.id.store(id.to_bits(), Ordering::Release);

@@ -76,7 +76,8 @@ pub(super) struct Site<'a> {
 
 impl<'a> Site<'a> {
     pub(super) fn origin(self) -> Origin<'a> {
-        let [module, file] = [self.module, self.file].map(|it| it.unwrap_or_default().as_bytes());
+        let module = self.module.unwrap_or_default().as_bytes();
+        let file = self.file.unwrap_or_default().as_bytes();
         Origin { logger: self.target.as_bytes(), module, file }
     }
 }
@@ -192,12 +193,15 @@ impl Adapter {
         if !self.logger.is_enabled(severity) {
             return None;
         }
+
         if let Some(upstream) = &self.upstream {
             upstream.passes(severity);
         }
+
         let Some(site) = site.filter(|_| !own_thread::is_ours()) else {
             return Some(Admission::Pending(severity));
         };
+
         let line = site.line.unwrap_or(0);
         let call = Call { origin: site.origin(), line, ..Call::default() };
         let route = self.api().route(severity, call)?;
@@ -221,10 +225,12 @@ impl Adapter {
         if of_rule.is_some_and(|threshold| threshold.allows(severity)) {
             return Verdict::Overridden;
         }
+
         let is_overridden = of_rule.is_none() && default.is_some_and(|it| it.allows(severity));
         if !is_overridden && !levels.recorded_behind(lowest).allows(severity) {
             return Verdict::Discarded;
         }
+
         match own() {
             OwnLevel::Ordinary | OwnLevel::Quiet if is_overridden => Verdict::Overridden,
             OwnLevel::Ordinary => Verdict::Recorded,
@@ -252,9 +258,11 @@ impl Adapter {
         if own_thread::is_ours() {
             return None;
         }
+
         let line = site.line.unwrap_or(0);
         let call = Call { origin: site.origin(), line, template: b"", is_hidden: true };
         let route = self.api().route(severity, call)?;
+
         // Relaxed, both: the flag guards no other data.
         let has_warned = &self.client.shared.has_warned_of_recorder;
         let is_new =
@@ -262,6 +270,7 @@ impl Adapter {
         if is_new && let Some(telemetry) = self.client.telemetry() {
             telemetry.warnings.add_for_recorder(LOWERED);
         }
+
         Some(Admission::Routed(route, SiteTag::new(site.origin(), line, b"")))
     }
 
@@ -278,20 +287,23 @@ impl Adapter {
             }
             return;
         }
+
         let outcome = with_scratch(|scratch| {
             scratch.sends_types = self.api().options().sends_types;
             scratch.tag = match admission {
                 Admission::Routed(_, site) => site.into(),
                 Admission::Pending(_) => Tag::default(),
             };
+
             fill(scratch);
             if self.sends_thread {
                 add_thread(scratch);
             }
             #[cfg(feature = "opentelemetry")]
             super::trace_context::add_ids(scratch);
-            let (fields, text) = (scratch.attributes.fields(), scratch.text.as_bytes());
-            let body = Structured { fields, time: None, text };
+
+            let fields = scratch.attributes.fields();
+            let body = Structured { fields, time: None, text: scratch.text.as_bytes() };
             let (route, tag) = match admission {
                 Admission::Routed(route, _) => (Some(route), scratch.tag),
                 Admission::Pending(severity) => {
@@ -301,12 +313,14 @@ impl Adapter {
             let Some(route) = route else { return Ok(()) };
             self.api().write_unreserved(route, body, tag)
         });
+
         match outcome {
             None => self.api().refuse_as_reentrant(),
             Some(Err(Code::Closed)) => self.warn_of_close(),
             // The logger has counted a refusal, and the client will warn of it.
             Some(_) => {}
         }
+
         // The process may be about to abort, and these frameworks have no FATAL for `flush_on`.
         if std::thread::panicking() {
             let _stored = self.client.flush_local();
@@ -322,10 +336,13 @@ impl Adapter {
         if !self.sends_location {
             return;
         }
+
         if let Some(file) = file {
             scratch.add_new(FILE, file);
         }
-        if let Some(line) = line.filter(|_| !scratch.has(LINE)) {
+        if let Some(line) = line
+            && !scratch.has(LINE)
+        {
             scratch.add(LINE, line);
         }
     }
@@ -344,9 +361,12 @@ impl Adapter {
 }
 
 fn add_thread(scratch: &mut Scratch) {
+    if scratch.has(THREAD) {
+        return;
+    }
+
     let thread = std::thread::current();
     match thread.name() {
-        _ if scratch.has(THREAD) => {}
         Some(name) => scratch.add(THREAD, name),
         None => scratch.add(THREAD, format_args!("{:?}", thread.id())),
     }

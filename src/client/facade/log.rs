@@ -51,12 +51,14 @@ fn follow_overrides(client: &Client) {
     let raised_to = AtomicUsize::new(0);
     let levels = AdapterApi::of(client).levels();
     let recorder = levels.recorded_behind(threshold(::log::max_level()));
+
     levels.watch(Box::new(move |thresholds| {
         let current = ::log::max_level();
         // Relaxed, here and below: filters that guard no other data.
         let is_ours = raised_to.load(Ordering::Relaxed) == current as usize;
         let own = own_max_level().filter(|_| is_ours).unwrap_or(current);
         let level = own.max(level_filter(thresholds.overridden.min(recorder)));
+
         // Relaxed: as above.
         raised_to.store(level as usize, Ordering::Relaxed);
         if level > own {
@@ -89,6 +91,7 @@ fn parse_directive(directive: &str) -> Option<(&str, LevelFilter)> {
     if let Ok(level) = directive.parse() {
         return Some(("", level));
     }
+
     match directive.split_once('=').unwrap_or((directive, "")) {
         (target, "") => Some((target, LevelFilter::Trace)),
         (target, level) => Some((target, level.trim().parse().ok()?)),
@@ -149,10 +152,12 @@ impl Bridge {
             let advice = "use a list of levels and targets, such as info,db=debug";
             client.warn_of_configuration(format!("{variable}: ignoring {part:?}; {advice}"));
         };
+
         let (directives, pattern) = text.split_at(text.find('/').unwrap_or(text.len()));
         if !pattern.is_empty() {
             ignore(pattern);
         }
+
         let earlier_count = self.targets.len();
         for directive in directives.split(',').map(str::trim).filter(|it| !it.is_empty()) {
             match parse_directive(directive) {
@@ -160,6 +165,7 @@ impl Bridge {
                 None => ignore(directive),
             }
         }
+
         if self.targets.len() > earlier_count {
             self.set_default_level(LevelFilter::Off);
         }
@@ -191,6 +197,7 @@ impl Bridge {
         self.set_default_level(level);
         let level_max = self.targets.iter().map(|(_, level)| *level).max().unwrap_or(level);
         let client = self.adapter.client.clone();
+
         self.set_as_global()?;
         ::log::set_max_level(level_max);
         follow_overrides(&client);
@@ -215,6 +222,7 @@ impl Bridge {
         if passes && own_max_level().is_none_or(|own| level <= own) {
             return Verdict::Passes;
         }
+
         let own = rule.filter(|(prefix, _)| !prefix.is_empty()).map(|(_, own)| *own);
         let lowest = threshold(own_max_level().unwrap_or_else(::log::max_level));
         self.adapter.judge_hidden(severity(level), site, lowest, || match own {
@@ -235,10 +243,15 @@ impl Log for Bridge {
     }
 
     fn log(&self, record: &Record<'_>) {
-        let (module, file, line) = (record.module_path(), record.file(), record.line());
-        let site = Site { target: record.target(), module, file, line };
+        let site = Site {
+            target: record.target(),
+            module: record.module_path(),
+            file: record.file(),
+            line: record.line(),
+        };
         let verdict = self.judge(record.level(), site);
         let admission = self.adapter.admit_judged(verdict, severity(record.level()), site);
+
         self.adapter.log(admission, |scratch| {
             scratch.write_text(*record.args());
             // This visitor never fails.
@@ -263,17 +276,20 @@ struct Visitor<'a>(&'a mut Scratch);
 
 impl<'kvs> kv::VisitSource<'kvs> for Visitor<'_> {
     fn visit_pair(&mut self, key: kv::Key<'kvs>, value: kv::Value<'kvs>) -> Result<(), kv::Error> {
-        value.visit(Named(key.as_str(), self.0))
+        value.visit(Named { name: key.as_str(), scratch: self.0 })
     }
 }
 
 /// A visitor that stores a value as the attribute with the given name.
-struct Named<'a>(&'a str, &'a mut Scratch);
+struct Named<'a> {
+    name: &'a str,
+    scratch: &'a mut Scratch,
+}
 
 macro_rules! scalars {
     ($($method:ident $type:ty),+) => {$(
         fn $method(&mut self, value: $type) -> Result<(), kv::Error> {
-            self.1.add(self.0, value);
+            self.scratch.add(self.name, value);
             Ok(())
         }
     )+};
@@ -284,15 +300,15 @@ impl<'v> kv::VisitValue<'v> for Named<'_> {
     scalars!(visit_f64 f64, visit_bool bool, visit_str &str);
 
     fn visit_any(&mut self, value: kv::Value<'_>) -> Result<(), kv::Error> {
-        self.1.add(self.0, format_args!("{value}"));
+        self.scratch.add(self.name, format_args!("{value}"));
         Ok(())
     }
 
     fn visit_null(&mut self) -> Result<(), kv::Error> {
-        if !self.1.sends_types {
+        if !self.scratch.sends_types {
             return self.visit_any(kv::Value::null());
         }
-        self.1.add(self.0, ());
+        self.scratch.add(self.name, ());
         Ok(())
     }
 }

@@ -57,6 +57,7 @@ struct Formatter<L> {
 }
 
 impl<L: Log> Formatter<L> {
+    // Not inlined, so that `log` stays small for a client without `redact`.
     #[inline(never)]
     fn log_masked(&self, record: &Record<'_>) {
         let mut masked =
@@ -71,6 +72,7 @@ impl<L: Log> Formatter<L> {
         for secret in &masked.secrets {
             remove_echoes(&mut message, secret);
         }
+
         let message = String::from_utf8_lossy(&message);
         let mut copy = record.to_builder();
         self.logger.log(&copy.key_values(&masked.pairs).args(format_args!("{message}")).build());

@@ -42,6 +42,8 @@ impl NameSet {
         /// 2^32 divided by the golden ratio.
         const FACTOR: u32 = 0x9e37_79b9;
         let Some((first, last)) = name.first().zip(name.last()) else { return Self(1) };
+
+        // The top seven bits of the hash select one of the 128.
         let key = (name.len() as u32) << 16 | u32::from(*first) << 8 | u32::from(*last);
         Self(1 << (key.wrapping_mul(FACTOR) >> 25))
     }
@@ -82,6 +84,7 @@ impl Scratch {
         if self.attributes.fields().as_bytes().len() > KEPT_BYTES_MAX {
             self.attributes = FieldsBuf::default();
         }
+
         self.attributes.clear();
         self.names = NameSet::default();
         self.is_detached = false;
@@ -143,6 +146,7 @@ impl Scratch {
         self.names.may_overlap(NameSet::of(name.as_ref())) && self.search(name.as_ref())
     }
 
+    // Not inlined, because `has` is inlined everywhere, and its filter answers most calls.
     #[inline(never)]
     fn search(&self, name: &[u8]) -> bool {
         self.attributes.fields().pairs().any(|(other, _)| other == name)

@@ -53,9 +53,12 @@ impl ::slog::Drain for Drain {
     type Err = Never;
 
     fn log(&self, record: &Record<'_>, values: &OwnedKVList) -> Result<(), Never> {
-        let (file, line) = (Some(record.file()), Some(record.line()));
+        let file = Some(record.file());
+        let line = Some(record.line());
         let site = Site { target: record.module(), module: None, file, line };
-        self.adapter.log(self.adapter.admit(severity(record.level()), Some(site)), |scratch| {
+        let admission = self.adapter.admit(severity(record.level()), Some(site));
+
+        self.adapter.log(admission, |scratch| {
             scratch.write_text(*record.msg());
             let mut attributes = Attributes(scratch);
             // If a value fails to serialize, the record is still logged with what was collected.

@@ -31,11 +31,13 @@ fn has_context() -> bool {
     if let Some(known) = HAS_CONTEXT.get() {
         return known;
     }
+
     // Even the first record may come too late. A panic hook that logs must then not try again.
     HAS_CONTEXT.set(Some(false));
     if catch_unwind(|| Context::map_current(|_| ())).is_err() {
         return false;
     }
+
     let is_watched = SENTINEL.try_with(|_| ()).is_ok();
     HAS_CONTEXT.set(Some(is_watched));
     is_watched
@@ -49,6 +51,7 @@ pub(super) fn add_ids(scratch: &mut Scratch) {
     if scratch.is_detached || !has_context() {
         return;
     }
+
     Context::map_current(|context| {
         let span = context.span();
         let ids = span.span_context();

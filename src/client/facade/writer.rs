@@ -167,6 +167,7 @@ impl Line {
         if may_hide_errors && !HAS_WARNED.swap(true, Ordering::Relaxed) {
             adapter.client.warn_of_configuration(UNKNOWN_LEVEL.to_owned());
         }
+
         adapter.admit(severity.unwrap_or(Severity::Info), None)
     }
 

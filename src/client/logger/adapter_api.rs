@@ -267,6 +267,7 @@ impl<'l> AdapterApi<'l> {
         let Some(body) = Borrowed::new(attributes, time, text) else {
             return self.refuse_as_invalid();
         };
+
         let label = || Label::of_attributes(attributes.iter().map(|it| (it.0.as_bytes(), it.1)));
         let Some(route) = self.logger.call_filter().route(severity, &label) else { return Ok(()) };
         self.logger.writer.push_borrowed(route, key, body)
@@ -290,6 +291,7 @@ impl<'l> AdapterApi<'l> {
         };
         let descriptor = Descriptor { dialect, format, arguments, names, location, flags: 0 };
         let envelope = Envelope { decimal_point, ..Envelope::default() };
+
         let mut split = Split::<ARGUMENTS_MAX>::new();
         if split.fill(values).is_some()
             && let Some(id) = descriptor.register_dynamic(split.kinds())
@@ -301,6 +303,7 @@ impl<'l> AdapterApi<'l> {
             }
             return self.logger.site_writer(envelope).log_registered(severity, id, split.raw());
         }
+
         self.log_described(severity, &descriptor, values, envelope)
     }
 
@@ -317,6 +320,7 @@ impl<'l> AdapterApi<'l> {
             Some(_) => Label::of_described_event(descriptor, values),
             None => Label::of_descriptor(descriptor, b""),
         };
+
         let route = self.route_labelled(severity, &label, envelope.is_hidden);
         let Some(route) = route else { return Ok(()) };
         self.logger.site_writer(envelope).expand(route, descriptor, values)
@@ -343,10 +347,13 @@ impl<'l> AdapterApi<'l> {
         if has_reserved_name(attributes) {
             return self.refuse_as_invalid().map(|()| std::ptr::null_mut());
         }
-        let route = match self.logger.is_enabled(severity) {
-            true => self.logger.call_filter().route(severity, &|| label_of(attributes)),
-            false => Some(Route { severity, stream: self.logger.writer.stream }),
+
+        let route = if self.logger.is_enabled(severity) {
+            self.logger.call_filter().route(severity, &|| label_of(attributes))
+        } else {
+            Some(Route { severity, stream: self.logger.writer.stream })
         };
+
         let Some(route) = route else { return Ok(std::ptr::null_mut()) };
         let room = self.logger.writer.claim(route, attributes, bytes_max)?;
         CLAIMED_ROUTE.set(Some(route));
@@ -406,9 +413,10 @@ impl<'l> AdapterApi<'l> {
         label: &dyn Fn() -> Label<'a>,
         is_hidden: bool,
     ) -> Option<Route> {
-        match is_hidden {
-            true => self.logger.call_filter().route_hidden(severity, label()),
-            false => self.logger.call_filter().route(severity, label),
+        if is_hidden {
+            self.logger.call_filter().route_hidden(severity, label())
+        } else {
+            self.logger.call_filter().route(severity, label)
         }
     }
 }

@@ -51,6 +51,7 @@ impl Body for Borrowed<'_> {
                 put(bytes);
             });
         }
+
         if let Some(nanos) = self.time {
             put(&nanos.to_le_bytes());
         }

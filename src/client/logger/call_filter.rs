@@ -46,12 +46,14 @@ impl<'l> CallFilter<'l> {
         self.route_site_by_level(severity, id)
     }
 
+    // Not inlined, so that `route_site` stays small for a client without a rate limit.
     #[inline(never)]
     fn route_limited_site(self, severity: Severity, id: SiteId) -> Option<Route> {
         let call = Call { logger: self.writer.key, site: id, severity };
         if call.suppress() {
             return None;
         }
+
         let ticket = Ticket::new(call);
         let route = self.route_site_by_level(severity, id)?;
         self.is_within_rate(route, hash_of(id), &|| Label::of_id(id), Some(ticket)).then_some(route)
@@ -82,14 +84,16 @@ impl<'l> CallFilter<'l> {
         severity: Severity,
         label: &dyn Fn() -> Label<'a>,
     ) -> Option<Route> {
-        match self.needs_origin(severity) {
-            true => self.route_labelled(severity, label()),
-            false => Some(Route { severity, stream: self.writer.stream }),
+        if self.needs_origin(severity) {
+            self.route_labelled(severity, label())
+        } else {
+            Some(Route { severity, stream: self.writer.stream })
         }
     }
 
     /// Routes an event that the application's levels in its framework would discard. The framework
     /// passes it on only for a temporary level, or for the flight recorder.
+    // Not inlined, because its callers are, and few of their events are hidden.
     #[inline(never)]
     pub(super) fn route_hidden(self, severity: Severity, label: Label<'_>) -> Option<Route> {
         let levels = &self.writer.core.levels;
@@ -101,6 +105,7 @@ impl<'l> CallFilter<'l> {
 
     /// Like [`CallFilter::route`], but a temporary level hides nothing if `is_exempt` says so,
     /// unless it is that of a source file.
+    // Not inlined, because its caller is, and returns without it unless the origin matters.
     #[inline(never)]
     pub(super) fn route_exempting(
         self,
@@ -110,10 +115,12 @@ impl<'l> CallFilter<'l> {
     ) -> Option<Route> {
         let levels = &self.writer.core.levels;
         let enables = |it| {
-            self.directives_enable(it, label.origin)
-                || levels.enables_without_override(it, self.named(label.origin))
-                    && !levels.overrides_file(label.origin.file)
-                    && is_exempt()
+            if self.directives_enable(it, label.origin) {
+                return true;
+            }
+            levels.enables_without_override(it, self.named(label.origin))
+                && !levels.overrides_file(label.origin.file)
+                && is_exempt()
         };
         self.limited(self.route_by_level(severity, enables)?, label)
     }
@@ -136,6 +143,7 @@ impl<'l> CallFilter<'l> {
         !self.writer.core.levels.always_enables(severity) || self.writer.core.levels.limits.is_on()
     }
 
+    // Not inlined, so that `route` stays small for the calls whose origin does not matter.
     #[inline(never)]
     fn route_labelled(self, severity: Severity, label: Label<'_>) -> Option<Route> {
         let route = self.route_by_level(severity, |it| self.directives_enable(it, label.origin))?;
@@ -164,18 +172,18 @@ impl<'l> CallFilter<'l> {
         severity: Severity,
         enables: impl Fn(Severity) -> bool,
     ) -> Option<Route> {
-        let stream = match enables(severity) {
-            true => self.writer.stream,
+        let stream = if enables(severity) {
+            self.writer.stream
+        } else if !enables(Severity::Fatal) {
             // A logger that a directive turns `off` reaches neither a more verbose destination nor
             // the flight recorder.
-            false if !enables(Severity::Fatal) => return None,
-            false if self.writer.core.levels.floor.allows(severity) => {
-                StreamId(self.writer.stream.0 | StreamId::BELOW_LEVEL)
-            }
-            false if self.writer.core.levels.recorder.allows(severity) => {
-                StreamId(self.writer.stream.0 | StreamId::RECORDED)
-            }
-            false => return None,
+            return None;
+        } else if self.writer.core.levels.floor.allows(severity) {
+            StreamId(self.writer.stream.0 | StreamId::BELOW_LEVEL)
+        } else if self.writer.core.levels.recorder.allows(severity) {
+            StreamId(self.writer.stream.0 | StreamId::RECORDED)
+        } else {
+            return None;
         };
         Some(Route { severity, stream })
     }
@@ -189,15 +197,18 @@ impl<'l> CallFilter<'l> {
             self.directives_enable(it, origin)
                 || self.writer.core.levels.enables_without_override(it, origin)
         };
+
         let Some(span) = self.route_by_level(severity, enables) else {
             return false;
         };
+
         if route.stream.is_recorded() {
             return true;
         }
         if span.stream != self.writer.stream && span.stream != route.stream {
             return false;
         }
+
         // All destinations share one record. One that takes only errors must not strip the
         // request's context from those of the others, so it hides only DEBUG and TRACE spans.
         if severity >= Severity::Info {
@@ -211,12 +222,13 @@ impl<'l> CallFilter<'l> {
     pub(super) fn directives_enable(self, severity: Severity, origin: Origin<'_>) -> bool {
         let hash = || [origin.logger, origin.module, origin.file].into_iter().fold(1, label::hash);
         self.writer.core.levels.always_enables(severity)
-            || self.writer.passes_filter(severity) && self.enables(severity, hash(), &|| origin)
+            || (self.writer.passes_filter(severity) && self.enables(severity, hash(), &|| origin))
     }
 
     /// Returns whether the level directives enable `severity` for a call from `origin`: its logger
     /// name, module and source file. If the name is empty, this logger's is used. `hash` must
     /// identify `origin`, and is the key for caching the result.
+    // Not inlined, because its callers are, and need it only if some level disables the severity.
     #[inline(never)]
     fn enables<'a>(self, severity: Severity, hash: u64, origin: &dyn Fn() -> Origin<'a>) -> bool {
         let hash = label::mix(hash, self.writer.name_hash());
@@ -225,6 +237,7 @@ impl<'l> CallFilter<'l> {
         if levels.enables(severity, hash, &origin) {
             return true;
         }
+
         levels.checks_for_change(severity)
             && self.writer.core.check_for_change()
             && levels.enables(severity, hash, &origin)
@@ -246,6 +259,7 @@ impl<'l> CallFilter<'l> {
         if route.stream.is_recorded() || route.severity == Severity::Fatal {
             return true;
         }
+
         // If this process has no pipeline yet, the call is not limited.
         let Some(process) = self.writer.core.fork_chain().process() else { return true };
         let clock = self.writer.core.fork_chain().clock();
@@ -253,11 +267,13 @@ impl<'l> CallFilter<'l> {
             let label = label();
             Label { origin: self.named(label.origin), ..label }
         };
+
         let mut key = label::mix(hash, route.severity as u64);
         if set.limits.has_rules() {
             // The loggers that share a site may have different rates.
             key = label::hash(key, label().origin.logger);
         }
+
         let rate = &|| {
             set.note(&label());
             set.limits.rate(&label())

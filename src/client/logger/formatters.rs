@@ -16,7 +16,9 @@ pub struct FormatterControl<'l> {
 impl<'l> FormatterControl<'l> {
     /// Notes that the adapter has a formatter, whose first line may be yet to come.
     pub fn announce(self) {
-        self.destinations().for_each(|it| it.local.formatting.expect_formatter());
+        for destination in self.destinations() {
+            destination.local.formatting.expect_formatter();
+        }
     }
 
     /// Writes the formatter's header, now and in each new file. The caller first flushes the local

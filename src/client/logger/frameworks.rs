@@ -121,10 +121,12 @@ impl Frameworks {
             }
             link = &entry.next;
         };
+
         // Relaxed: the flag guards no other data.
         self.is_engaged.fetch_or(!directives.is_empty(), Ordering::Relaxed);
         // Relaxed: as above.
         self.may_block.fetch_or(framework.may_block(), Ordering::Relaxed);
+
         let reach = framework.follow(directives);
         if let Reach::Hidden(_) = reach {
             entry.answer.report(directives.clone(), reach);
@@ -161,10 +163,11 @@ impl Frameworks {
         effect: &mut Effect,
     ) -> bool {
         // Relaxed, here and below: see `add`.
-        if !self.is_engaged.swap(false, Ordering::Relaxed) && directives.is_empty() && !has_recorder
-        {
+        let was_engaged = self.is_engaged.swap(false, Ordering::Relaxed);
+        if !was_engaged && directives.is_empty() && !has_recorder {
             return false;
         }
+
         let mut has_skipped = false;
         for entry in self.entries() {
             let Some(place) = entry.framework.try_lock() else {
@@ -173,26 +176,28 @@ impl Frameworks {
             };
             let framework = place.as_ref().and_then(Weak::upgrade);
             drop(place);
-            let reach = framework.map(|framework| match (framework.may_block(), may_wait) {
-                (false, _) => framework.follow(directives),
-                (true, true) => {
-                    let reach = framework.follow(directives);
-                    entry.answer.report(directives.clone(), reach.clone());
-                    reach
-                }
-                (true, false) => {
-                    has_skipped = true;
-                    entry.answer.follow(directives)
-                }
-            });
+            let Some(framework) = framework else { continue };
+
+            let reach = if !framework.may_block() {
+                framework.follow(directives)
+            } else if may_wait {
+                let reach = framework.follow(directives);
+                entry.answer.report(directives.clone(), reach.clone());
+                reach
+            } else {
+                has_skipped = true;
+                entry.answer.follow(directives)
+            };
+
             match reach {
-                Some(Reach::Pending) => effect.is_pending = true,
-                Some(Reach::Hidden(reason)) if !effect.hidden_by.contains(&reason) => {
+                Reach::Pending => effect.is_pending = true,
+                Reach::Hidden(reason) if !effect.hidden_by.contains(&reason) => {
                     effect.hidden_by.push(reason);
                 }
-                Some(Reach::Complete | Reach::Hidden(_)) | None => {}
+                Reach::Complete | Reach::Hidden(_) => {}
             }
         }
+
         if effect.is_pending || !directives.is_empty() {
             // Relaxed: as above.
             self.is_engaged.store(true, Ordering::Relaxed);

@@ -179,6 +179,7 @@ pub fn decide(framework: &Framework<'_>, logger: &Logger<'_>) -> Decision {
             let temporary = rules.level_of(framework, logger, may_raise);
             let is_overruled = !is_new && (logger.is_changed || logger.state == State::Overruled);
             let level = temporary.filter(|_| !is_overruled);
+
             let state = match level {
                 Some(_) => State::Temporary,
                 None if is_overruled => State::Overruled,
@@ -193,17 +194,20 @@ pub fn decide(framework: &Framework<'_>, logger: &Logger<'_>) -> Decision {
                 Scope::Verbosity if is_filtered => directives.lowest(),
                 Scope::Global | Scope::Verbosity => directives.default_threshold(),
             };
+
             let is_recorded = match scope {
                 Scope::Logger => form == Form::Automatic,
                 Scope::Verbosity => form == Form::Automatic && is_filtered,
                 Scope::Global => false,
             };
+
             let own = copied_level(logger, form).unwrap_or(logger.own);
             let may_change = logger.attachment != Attachment::No && own < framework.off;
             let level_of = |wanted: Option<Threshold>| {
                 let level = framework.level_of(wanted?);
                 (may_change && level < framework.off).then_some(level)
             };
+
             let recorded = level_of(is_recorded.then_some(recorder.level));
             lower(&Logger { own, ..*logger }, level_of(temporary), recorded)
         }
@@ -234,11 +238,13 @@ fn lower(logger: &Logger<'_>, temporary: Option<i32>, recorded: Option<i32>) -> 
     let own = logger.own;
     let passing = temporary.map_or(own, |level| level.min(own));
     let recorded = recorded.filter(|level| *level < passing);
+
     // The recorder must not show the application's other sinks more than they get anyway.
     let is_shown = logger.lowest_other.is_none_or(|other| other < passing);
     let is_known = logger.attachment == Attachment::Yes && logger.lowest_other.is_some();
     let is_skipped = recorded.is_some() && is_shown && is_known;
     let level = recorded.filter(|_| !is_shown).unwrap_or(passing);
+
     let has_lost = match logger.state {
         State::Overruled => true,
         State::Temporary => logger.is_changed,
@@ -253,6 +259,7 @@ fn lower(logger: &Logger<'_>, temporary: Option<i32>, recorded: Option<i32>) -> 
     } else {
         State::Own
     };
+
     let level = matches!(state, State::Temporary | State::Recorded).then_some(level);
     Decision { state, level, own, temporary, is_skipped }
 }
@@ -275,13 +282,15 @@ impl TreeRules {
 
     fn add(&mut self, directives: &Directives) {
         let is_java = self.language == Language::Java;
-        let is_root = |name: &str| name == "root" || is_java && name.eq_ignore_ascii_case("root");
+        let is_root = |name: &str| name == "root" || (is_java && name.eq_ignore_ascii_case("root"));
+
         // Of the default level and a rule for the root, the lower applies. The client filters more.
         let of_root = directives.rules().filter(|(name, _)| is_root(name)).map(|(_, level)| level);
         let root = of_root.chain(directives.default_threshold()).min().map(|level| ("", level));
         let named = directives.rules().filter(|(name, _)| !is_root(name));
+
         for (name, level) in root.into_iter().chain(named) {
-            let is_file = name.contains(['/', '*']) || !is_java && name.ends_with(".py");
+            let is_file = name.contains(['/', '*']) || (!is_java && name.ends_with(".py"));
             let rules = if is_file { &mut self.files } else { &mut self.loggers };
             rules.retain(|(other, _)| other != name);
             rules.push((name.to_owned(), level));
@@ -302,6 +311,7 @@ impl TreeRules {
         let matching = self.loggers.iter().filter(|(rule, _)| is_above(rule));
         let (rule, threshold) = matching.max_by_key(|(rule, _)| rule.len())?;
         let level = framework.level_of(*threshold);
+
         if rule.as_bytes() != logger.name {
             match logger.parent {
                 None => return (level < logger.own && logger.own < framework.off).then_some(level),
@@ -310,6 +320,7 @@ impl TreeRules {
                 Some(_) => {}
             }
         }
+
         if may_raise || level < logger.own {
             return Some(level);
         }

@@ -103,10 +103,21 @@ struct Watcher {
     next: OnceBox<Watcher>,
 }
 
+/// What the precomputed thresholds are derived from.
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct Inputs {
+    /// A value of `Levels::state`.
+    state: u64,
+    is_limited: bool,
+    /// The lowest severity whose calls may write to the local outputs, or wait for them.
+    flushed: Option<Severity>,
+}
+
 impl Levels {
     pub(super) fn new(
         directives: &Directives,
-        [floor, recorder]: [Option<Severity>; 2],
+        floor: Option<Severity>,
+        recorder: Option<Severity>,
         level_filter: LevelFilter,
     ) -> Self {
         let levels = Self {
@@ -127,6 +138,7 @@ impl Levels {
             awaited_from: AtomicU8::new(Threshold::OFF.number()),
             are_writes_direct: AtomicBool::new(false),
         };
+
         levels.set_directives(directives);
         levels.publish();
         levels
@@ -159,6 +171,7 @@ impl Levels {
         let Some(cache) = self.cache.get() else {
             return effective_default(state).allows(severity);
         };
+
         let tag = mix(hash, state) & !LEVEL_BITS;
         let entry = &cache[(tag >> 32) as usize % CACHE_ENTRIES];
         // Relaxed: an entry is self-contained.
@@ -168,6 +181,7 @@ impl Levels {
             // Relaxed: as above.
             entry.store(cached, Ordering::Relaxed);
         }
+
         severity as u64 >= cached & LEVEL_BITS
     }
 
@@ -337,10 +351,11 @@ impl Levels {
     /// [`RULE_SETS_MAX`] distinct sets of rules.
     pub(super) fn set_directives(&self, directives: &Directives) -> bool {
         let Some(index) = self.intern(directives) else { return false };
-        let level = |state| {
-            u64::from(directives.default_threshold().unwrap_or(default_level(state)).number())
-        };
-        self.change(&|state| state >> 32 << 32 | u64::from(index) << 8 | level(state));
+        self.change(&|state| {
+            let level = directives.default_threshold().unwrap_or(default_level(state));
+            let overridden = state >> 32 << 32;
+            overridden | u64::from(index) << 8 | u64::from(level.number())
+        });
         true
     }
 
@@ -350,11 +365,16 @@ impl Levels {
     /// Returns `false` without any change if the client would then have used more than
     /// `RULE_SETS_MAX` distinct sets of per-logger levels.
     pub(super) fn set_override(&self, directives: Option<&Directives>) -> bool {
-        let encode = |directives: &Directives| {
-            let level = directives.default_threshold().map_or(NO_LEVEL, |it| it.number().into());
-            Some(HAS_OVERRIDE | self.intern(directives)? << 8 | level)
+        let half = match directives {
+            Some(directives) => {
+                let Some(index) = self.intern(directives) else { return false };
+                let level =
+                    directives.default_threshold().map_or(NO_LEVEL, |it| it.number().into());
+                HAS_OVERRIDE | index << 8 | level
+            }
+            None => 0,
         };
-        let Some(half) = directives.map_or(Some(0), encode) else { return false };
+
         self.change(&|state| u64::from(half) << 32 | u64::from(state as u32));
         true
     }
@@ -368,6 +388,7 @@ impl Levels {
             let entries = (0..CACHE_ENTRIES).map(|_| AtomicU64::new(0)).collect();
             let _set_by_another_thread = self.cache.set(Box::new(entries));
         }
+
         let holds_rules = |slot: &OnceBox<RuleSet>| {
             if slot.get().is_none() {
                 let set = RuleSet { rules: rules.clone(), matched: AtomicU64::new(0) };
@@ -385,12 +406,14 @@ impl Levels {
 
     /// Calls `notify` now and after each change of the levels, on the thread that makes the change.
     pub(super) fn watch(&self, notify: Box<dyn Fn(Thresholds) + Send + Sync>) {
-        let watcher = Watcher { notify: AssertUnwindSafe(notify), next: OnceBox::new() };
-        let (mut link, mut watcher) = (&self.watchers, Box::new(watcher));
+        let mut watcher =
+            Box::new(Watcher { notify: AssertUnwindSafe(notify), next: OnceBox::new() });
+        let mut link = &self.watchers;
         while let Err(returned) = link.set(watcher) {
             watcher = returned;
             link = link.get().map_or(link, |other| &other.next);
         }
+
         self.publish();
     }
 
@@ -412,6 +435,7 @@ impl Levels {
         let stays = move |(selector, threshold): &(&str, Threshold)| {
             temporary.is_none_or(|rules| !rules.displaces(has_default, selector, *threshold))
         };
+
         let own = self.rules(state as u32).into_iter().flat_map(Directives::rules);
         own.filter(stays).chain(temporary.into_iter().flat_map(Directives::rules))
     }
@@ -441,60 +465,77 @@ impl Levels {
     /// There is no lock. If another thread changes one of the inputs meanwhile, the computation
     /// repeats, so that stale values never remain.
     fn update_thresholds(&self, has_new_levels: bool) {
-        let read = || {
-            let is_limited = self.limits.is_on();
-            // SeqCst: the stores must precede the next load, which notices a concurrent change.
-            let awaited = Severity::from_number(self.awaited_from.load(Ordering::SeqCst));
-            // SeqCst: as above.
-            let are_direct = self.are_writes_direct.load(Ordering::SeqCst);
-            let flushed = if are_direct { Some(Severity::Trace) } else { awaited };
-            // SeqCst: as above.
-            let state = self.state.load(Ordering::SeqCst);
-            (state, is_limited, flushed)
-        };
-        let mut published = None;
-        while let Some(now) = Some(read()).filter(|now| Some(*now) != published) {
-            let (state, is_limited, flushed) = now;
-            let default = effective_default(state);
-            let highest = self.all_rules(state).fold(default, |highest, (_, it)| highest.max(it));
-            let own = self.lowest_of(state as u32);
-            let overridden = override_half(state).map(|half| self.lowest_of(half));
-            let overridden_from = overridden.map_or(Threshold::OFF, |_| own);
-            let overridden = overridden.unwrap_or(Threshold::OFF);
-            // Calls that only the override disables must still reach `Logger::enables`, which
-            // starts the threads that expire the override.
-            let shipped = own.min(overridden).min(self.floor);
-            // The C library takes a client without any enabled severity for a closed one.
-            let lowest = shipped.min(self.recorder).min(Severity::Fatal.into());
-            let unrouted = bits_of(|severity| {
-                // An error also triggers the delivery of the recorder's records.
-                let triggers_recorder = self.has_recorder() && severity >= Severity::Error;
-                let waits = flushed.is_some_and(|from| severity >= from);
-                highest.allows(severity) && !is_limited && !triggers_recorder && !waits
-            });
-            // A logger whose level is `off` does not reach the recorder either.
-            let recorded = bits_of(|severity| {
-                lowest.allows(severity) && !shipped.allows(severity) && highest != Threshold::OFF
-            });
-            // SeqCst: as above.
-            self.lowest.store(lowest.number(), Ordering::SeqCst);
-            self.overridden_from.store(overridden_from.number(), Ordering::SeqCst);
-            self.highest.store(highest.number(), Ordering::SeqCst);
-            let flushed_from = flushed.map_or(Threshold::OFF, Threshold::from);
-            // SeqCst, all: as above.
-            self.flushed_from.store(flushed_from.number(), Ordering::SeqCst);
-            self.unrouted.store(unrouted, Ordering::SeqCst);
-            self.recorded.store(recorded, Ordering::SeqCst);
-            let disables_calls = !highest.allows(Severity::Trace);
-            self.level_filter.set(lowest.number(), overridden_from.number(), disables_calls);
+        let mut published: Option<Inputs> = None;
+        loop {
+            let inputs = self.read_inputs();
+            if published == Some(inputs) {
+                return;
+            }
+
+            let thresholds = self.store_thresholds(inputs);
             epoch::advance();
-            if has_new_levels || published.is_some_and(|(before, ..)| before != state) {
+
+            let has_changed_meanwhile = published.is_some_and(|it| it.state != inputs.state);
+            if has_new_levels || has_changed_meanwhile {
                 for watcher in std::iter::successors(self.watchers.get(), |it| it.next.get()) {
-                    (watcher.notify.0)(Thresholds { lowest, overridden });
+                    (watcher.notify.0)(thresholds);
                 }
             }
-            published = Some(now);
+            published = Some(inputs);
         }
+    }
+
+    fn read_inputs(&self) -> Inputs {
+        let is_limited = self.limits.is_on();
+        // SeqCst: the stores must precede the next load, which notices a concurrent change.
+        let awaited = Severity::from_number(self.awaited_from.load(Ordering::SeqCst));
+        // SeqCst: as above.
+        let are_direct = self.are_writes_direct.load(Ordering::SeqCst);
+        let flushed = if are_direct { Some(Severity::Trace) } else { awaited };
+        // SeqCst: as above.
+        let state = self.state.load(Ordering::SeqCst);
+        Inputs { state, is_limited, flushed }
+    }
+
+    /// Computes and stores what log calls read. Returns what the watchers get.
+    fn store_thresholds(&self, Inputs { state, is_limited, flushed }: Inputs) -> Thresholds {
+        let default = effective_default(state);
+        let highest = self.all_rules(state).fold(default, |highest, (_, it)| highest.max(it));
+        let own = self.lowest_of(state as u32);
+        let overridden = override_half(state).map(|half| self.lowest_of(half));
+        let overridden_from = if overridden.is_some() { own } else { Threshold::OFF };
+        let overridden = overridden.unwrap_or(Threshold::OFF);
+        let flushed_from = flushed.map_or(Threshold::OFF, Threshold::from);
+
+        // Calls that only the override disables must still reach `Logger::enables`, which starts
+        // the threads that expire the override.
+        let shipped = own.min(overridden).min(self.floor);
+        // The C library takes a client without any enabled severity for a closed one.
+        let lowest = shipped.min(self.recorder).min(Severity::Fatal.into());
+
+        let unrouted = bits_of(|severity| {
+            // An error also triggers the delivery of the recorder's records.
+            let triggers_recorder = self.has_recorder() && severity >= Severity::Error;
+            let waits = flushed.is_some_and(|from| severity >= from);
+            highest.allows(severity) && !is_limited && !triggers_recorder && !waits
+        });
+        // A logger whose level is `off` does not reach the recorder either.
+        let recorded = bits_of(|severity| {
+            lowest.allows(severity) && !shipped.allows(severity) && highest != Threshold::OFF
+        });
+
+        // SeqCst, all: see `read_inputs`.
+        self.lowest.store(lowest.number(), Ordering::SeqCst);
+        self.overridden_from.store(overridden_from.number(), Ordering::SeqCst);
+        self.highest.store(highest.number(), Ordering::SeqCst);
+        // SeqCst, all: as above.
+        self.flushed_from.store(flushed_from.number(), Ordering::SeqCst);
+        self.unrouted.store(unrouted, Ordering::SeqCst);
+        self.recorded.store(recorded, Ordering::SeqCst);
+        let disables_calls = !highest.allows(Severity::Trace);
+        self.level_filter.set(lowest.number(), overridden_from.number(), disables_calls);
+
+        Thresholds { lowest, overridden }
     }
 }
 

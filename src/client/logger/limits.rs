@@ -66,8 +66,10 @@ impl RateLimits {
             }
             place.get().is_some_and(|set| set.limits == *limits)
         };
+
         let id =
             if limits.is_off() { 0 } else { self.sets.iter().position(holds_limits)? as u16 + 1 };
+
         // SeqCst: see `Levels::publish`.
         Some(self.current.swap(id, Ordering::SeqCst) != id)
     }

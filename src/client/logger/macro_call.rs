@@ -37,6 +37,7 @@ impl<'a, const N: usize> Parts<'a, N> {
             text_count: 0,
             is_deferrable: N <= VALUES_MAX,
         };
+
         macro_rules! set_each {
             ($($at:literal)+) => {$(
                 if const { $at < N } {
@@ -45,11 +46,13 @@ impl<'a, const N: usize> Parts<'a, N> {
             )+};
         }
         set_each!(0 1 2 3 4 5 6 7 8 9 10 11 12 13 14 15);
+
         if const { N > 16 } {
             for (at, value) in values.iter().enumerate().take(VALUES_MAX).skip(16) {
                 parts.set(at, *value);
             }
         }
+
         parts
     }
 
@@ -61,6 +64,7 @@ impl<'a, const N: usize> Parts<'a, N> {
             self.is_deferrable = false;
             return;
         };
+
         self.kinds.push(at, kind);
         let text = match raw {
             Raw::Word(word) => {
@@ -69,6 +73,7 @@ impl<'a, const N: usize> Parts<'a, N> {
             }
             Raw::Bytes(text) => text,
         };
+
         self.words[at] = text.len() as u64;
         let [first, second, third, _] = self.texts;
         self.texts = [text, first, second, third];
@@ -108,6 +113,7 @@ impl Logger {
             let copy = *values;
             return self.log_uncached(severity, site, &copy);
         };
+
         // The optimizer knows the types of the values, and so keeps one arm. The guards spare it
         // the leaves that no call can reach.
         let words = parts.words;
@@ -136,7 +142,8 @@ impl Logger {
         self.log_declined(statement)
     }
 
-    /// Continues a call that the leaf has declined. It is short for one that is suppressed.
+    /// Continues a call that the leaf has declined. It is short for one that is suppressed, and is
+    /// not inlined, so that the leaf can end with a tail call.
     #[inline(never)]
     fn log_declined<const N: usize, const S: usize>(
         &self,
@@ -158,7 +165,7 @@ impl Logger {
         self.log_raw(statement.severity, statement.id, &statement.to_raw())
     }
 
-    /// The part of the general path that all numbers of values share.
+    /// The part of the general path that all numbers of values share, and so is not inlined.
     #[inline(never)]
     fn log_raw(&self, severity: Severity, id: SiteId, values: &[Raw<'_>]) -> Result<(), Code> {
         if Handle(self.writer.key).log_registered(severity, id, values) {
@@ -167,7 +174,7 @@ impl Logger {
         self.site_writer(Envelope::default()).log_registered(severity, id, values)
     }
 
-    /// Logs a call for whose types `site` has no ID.
+    /// Logs a call for whose types `site` has no ID. Inlining it would enlarge every call site.
     #[cold]
     #[inline(never)]
     fn log_uncached(

@@ -5,9 +5,9 @@
 //!
 //! [`CallFilter`] applies the level directives and the rate limit. [`RecordWriter`] then writes a
 //! formatted record, and [`SiteWriter`] one with a call-site descriptor. Both make one fast
-//! attempt, through the thread's cursor, and leave the rest to the ring's ring writer. A macro call
-//! makes that attempt before it is routed, since the cursor's binding knows which severities need
-//! no routing.
+//! attempt, through the thread's cursor, and leave the rest to the thread's ring writer. A macro
+//! call makes that attempt before it is routed, since the cursor's binding knows which severities
+//! need no routing.
 //!
 //! Invariant (I5): after a thread's first record, a call makes no system call, takes no lock and
 //! allocates nothing, unless it writes its line itself (`direct`), it waits for room or for its
@@ -180,6 +180,7 @@ impl Logger {
         if attributes.iter().any(|(name, _)| name.starts_with(RESERVED_PREFIX)) {
             return self.writer.refuse(Refusal::Invalid);
         }
+
         let mut fields = FieldsBuf::default();
         if self.writer.core.options.sends_types {
             let mut scratch = Text::default();
@@ -191,6 +192,7 @@ impl Logger {
                 fields.push_formatted(name, format_args!("{value}"));
             }
         }
+
         let body = Structured { fields: fields.fields(), time: None, text: text.as_ref() };
         let label = || Label::of_attributes(body.fields);
         let Some(route) = self.call_filter().route(severity, &label) else { return Ok(()) };
@@ -208,13 +210,16 @@ impl Logger {
         if let Some(plain) = text.as_str() {
             return self.log_text(severity, plain.as_bytes());
         }
+
         let Some(route) = self.call_filter().route(severity, &Label::default) else {
             return Ok(());
         };
+
         let mut message = Text::default();
         if message.write_fmt(text).is_err() || !message.is_whole() {
             return self.writer.refuse(Refusal::Invalid);
         }
+
         let body = Structured { text: message.as_bytes(), ..Structured::default() };
         self.writer.push_fields(route, None, Tagged::untagged(body), Caller::Application)
     }
@@ -280,9 +285,11 @@ impl Logger {
         if has_reserved_name(attributes) {
             return self.writer.refuse(Refusal::Invalid);
         }
+
         let Some(route) = self.call_filter().route(severity, &|| label_of(attributes)) else {
             return Ok(());
         };
+
         let body = Tagged::untagged(Structured { text, ..Default::default() });
         self.writer.push_routed(route, key, attributes, body, Caller::Application)
     }

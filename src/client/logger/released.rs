@@ -73,6 +73,7 @@ impl Logger {
     }
 
     /// Logs a statement as the ID of its registered call site and its unformatted `values`.
+    // Not inlined, so that its callers share one copy.
     #[inline(never)]
     pub fn log_registered(
         &self,

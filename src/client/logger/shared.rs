@@ -119,14 +119,17 @@ impl LoggerCore {
         };
         let adapter_when_full =
             if ring.is_full_set.0 { application_when_full } else { WhenFull::FollowBatcher };
+
         let address = || Address::of(&SlotDirs::of(settings).ring, &settings.client.name);
         let level_filter = LevelFilter::new(settings.follows_control().then(address).flatten());
         let levels = Levels::new(
             &settings.client.directives,
-            [settings.level_floor(), ring.recorder],
+            settings.level_floor(),
+            ring.recorder,
             level_filter,
         );
         levels.set_limits(&Limits::parse(&settings.client.site_rate_max).unwrap_or_default());
+
         if let Some(severity) = settings.client.flush_on.filter(|_| settings.has_local_output()) {
             levels.flush_from(severity);
         }
@@ -138,6 +141,7 @@ impl LoggerCore {
             // Only the slow path prints.
             levels.flush_from(Severity::Trace);
         }
+
         Self {
             has_direct_writes: if settings.client.is_in_memory {
                 has_test_console
@@ -196,6 +200,7 @@ impl LoggerCore {
             let encode = |slice: &mut Slice| slice.push(&Record { stream, ..*record });
             direct = direct::write(&self.fork_chain, &self.levels, route, &encode)?;
         }
+
         if !direct.is_complete {
             let record = Record { stream: StreamId(route.stream.0 | direct.flags), ..*record };
             let mut is_pushed = true;
@@ -209,12 +214,14 @@ impl LoggerCore {
             if !is_pushed {
                 return Ok(false);
             }
+
             if direct.flags != 0
                 && let Some(writer) = self.fork_chain.direct_writer()
             {
                 writer.on_published(direct, bytes);
             }
         }
+
         if self.may_flush(route) {
             self.flush_record(route.severity, direct.is_written);
         }
@@ -240,13 +247,19 @@ impl LoggerCore {
         if !is_written && self.levels.are_writes_direct() {
             direct::hurry(&self.fork_chain);
         }
+
         let wait = |occasion| {
-            let running = self.fork_chain.running().filter(|_| !is_written);
-            if let Some(flusher) = running.and_then(ProcessState::flusher) {
+            if is_written {
+                return;
+            }
+            if let Some(flusher) = self.fork_chain.running().and_then(ProcessState::flusher) {
                 // After a failure, the record stays stored and a warning gives the cause.
-                wait_hook::run(|| _ = flusher.flush_local(occasion));
+                wait_hook::run(|| {
+                    let _stays_stored = flusher.flush_local(occasion);
+                });
             }
         };
+
         let has_waited = exit::on_record(|| wait(Occasion::LastRecord));
         let settings = &self.fork_chain.settings().client;
         let is_in_handler = settings.flush_on_signal && lifecycle::signals::is_in_handler();
@@ -255,6 +268,7 @@ impl LoggerCore {
             let is_last = is_in_handler || severity == Severity::Fatal;
             wait(if is_last { Occasion::LastRecord } else { Occasion::Record });
         }
+
         if is_in_handler
             && let Some(flusher) = self.fork_chain.running().and_then(ProcessState::flusher)
         {
@@ -281,9 +295,11 @@ impl LoggerCore {
             }
             outcome => outcome,
         });
+
         if outcome.is_ok() && is_waiting {
             outcome = self.write_when_there_is_room(process, self.when_full(caller), &mut write);
         }
+
         match outcome {
             Ok(()) => Ok(()),
             Err(Refusal::Closed) => self.offer_to_successor(process, caller, &mut write),
@@ -336,13 +352,13 @@ impl LoggerCore {
         if !stream.is_recorded() {
             return self.offer(caller, write);
         }
+
         // The call is below the client's level and goes only to the flight recorder, so it counts
         // as neither accepted nor refused.
-        if let Ok(registry) = self.fork_chain.process_for_record().map(|process| process.registry())
-            && !registry.record(&mut write)
-            && is_last_try
-            && !registry.arena().is_closed()
-        {
+        let Ok(process) = self.fork_chain.process_for_record() else { return Ok(()) };
+        let registry = process.registry();
+        let is_recorded = registry.record(&mut write);
+        if !is_recorded && is_last_try && !registry.arena().is_closed() {
             registry.arena().recorder().count_skipped();
         }
         Ok(())
@@ -360,6 +376,7 @@ impl LoggerCore {
         let clock = self.fork_chain.clock();
         let start = clock.moment();
         let mut batcher = BatcherWatch { progress: None, moved_at: start };
+
         loop {
             let is_last_try = match when_full {
                 WhenFull::Refuse => true,
@@ -370,6 +387,7 @@ impl LoggerCore {
                 }
                 WhenFull::FollowBatcher => !self.is_batcher_progressing(process, &mut batcher),
             };
+
             if !is_last_try {
                 process.registry().arena().wake_consumer();
                 // A handler that left with `siglongjmp` would leave cancellation disabled.
@@ -377,6 +395,7 @@ impl LoggerCore {
                 let _held = cancel::hold_off();
                 wait_hook::run(|| std::thread::sleep(BLOCK_POLL));
             }
+
             let mut is_waiting = false;
             let outcome = process.registry().with(|ring_writer| match write(ring_writer) {
                 // Only the refusal that the caller gets is counted.
@@ -396,10 +415,12 @@ impl LoggerCore {
     fn is_batcher_progressing(&self, process: &ProcessState, watch: &mut BatcherWatch) -> bool {
         let progress = process.flusher().and_then(|flusher| flusher.batching_progress());
         let Some(progress) = progress else { return false };
+
         let now = self.fork_chain.clock().moment();
         if watch.progress.replace(progress) != Some(progress) {
             watch.moved_at = now;
         }
+
         // Relaxed, both: the value only bounds a wait.
         if now.since(watch.moved_at) >= BATCHER_STALL {
             self.batcher_stalled_at.store(progress, Ordering::Relaxed);
@@ -463,6 +484,7 @@ impl LoggerCore {
             self.start_threads();
             return false;
         }
+
         let _errno = errno::save();
         let _held = cancel::hold_off();
         if self.read_control() {
@@ -524,6 +546,7 @@ impl Owner for LoggerCore {
         if self.fork_chain.has_threads() {
             return;
         }
+
         let is_needed = self.read_control() || self.fork_chain.is_start_overdue();
         if exit::has_begun() {
             return;
@@ -543,16 +566,15 @@ impl Owner for LoggerCore {
     fn follow_frameworks(&self, may_wait: bool) -> Effect {
         let mut effect = Effect::default();
         // The frameworks' static data may already be destroyed.
-        if !exit::has_begun() {
-            let directives = self.levels.override_directives();
-            if self.frameworks.follow(
-                &directives,
-                self.levels.has_recorder(),
-                may_wait,
-                &mut effect,
-            ) {
-                self.fork_chain.wake_control_watch();
-            }
+        if exit::has_begun() {
+            return effect;
+        }
+
+        let directives = self.levels.override_directives();
+        let has_recorder = self.levels.has_recorder();
+        let has_skipped = self.frameworks.follow(&directives, has_recorder, may_wait, &mut effect);
+        if has_skipped {
+            self.fork_chain.wake_control_watch();
         }
         effect
     }
@@ -562,6 +584,7 @@ impl Owner for LoggerCore {
         if !self.levels.has_recorder() || !directives.is_empty() {
             return;
         }
+
         let mut effect = Effect::default();
         self.frameworks.follow(&directives, true, false, &mut effect);
         let Some(pipeline) = self.fork_chain.running().and_then(ProcessState::pipeline) else {
@@ -596,6 +619,7 @@ impl Controlled for LoggerCore {
         if let Some(temporary) = &overrides.limits {
             limits = limits.overridden_by(temporary);
         }
+
         let has_limits = self.levels.set_limits(&limits);
         let has_levels = self.levels.set_override(overrides.level.as_ref());
         self.levels.restore_filter();
@@ -631,17 +655,23 @@ impl Controlled for LoggerCore {
         let Some(registry) = self.fork_chain.process().map(|process| process.registry()) else {
             return false;
         };
-        let (severity, stream, ticks) =
-            (Severity::Warn, StreamId(0), self.fork_chain.clock().ticks());
-        let body = text.as_bytes();
-        let record = Record { severity, stream, ticks, key: None, attributes: &[], body };
+        if registry.arena().is_closed() {
+            return false;
+        }
+
+        let record = Record {
+            severity: Severity::Warn,
+            stream: StreamId(0),
+            ticks: self.fork_chain.clock().ticks(),
+            key: None,
+            attributes: &[],
+            body: text.as_bytes(),
+        };
         // The caller retries this record, so a failure must not count as a refusal.
         let mut is_logged = false;
-        let _same = (!registry.arena().is_closed()).then(|| {
-            registry.with(|ring_writer| {
-                is_logged = ring_writer.push(&record).is_ok();
-                Ok(())
-            })
+        let _retried_by_the_caller = registry.with(|ring_writer| {
+            is_logged = ring_writer.push(&record).is_ok();
+            Ok(())
         });
         is_logged
     }

@@ -71,6 +71,7 @@ impl SiteWriter<'_> {
 
     /// Logs one call of a Rust logging macro. `site` holds its format string and source location,
     /// and `values` its format arguments followed by its attribute values.
+    // Not inlined, so that all call sites share one copy.
     #[inline(never)]
     pub fn log_site(
         &self,
@@ -82,6 +83,7 @@ impl SiteWriter<'_> {
         let id = split.fill(values).and_then(|()| {
             site.cached(split.kinds()).or_else(|| site.register(&site.descriptor, split.kinds()))
         });
+
         match id {
             Some(id) => self.log_registered(severity, id, split.raw()),
             None => match self.call_filter().route_described(severity, site) {
@@ -103,27 +105,40 @@ impl SiteWriter<'_> {
         message: fmt::Arguments<'_>,
         values: [Argument<'_>; N],
     ) -> Result<(), Code> {
-        let (mut kinds, mut raw) = ([Kind::Text; N], [Raw::Word(0); N]);
-        let is_split = (1..N)
-            .all(|at| values[at].to_raw().map(|split| (kinds[at], raw[at]) = split).is_some());
+        let mut kinds = [Kind::Text; N];
+        let mut raw = [Raw::Word(0); N];
+        let mut is_deferrable = true;
+        for at in 1..N {
+            let Some((kind, value)) = values[at].to_raw() else {
+                is_deferrable = false;
+                break;
+            };
+            kinds[at] = kind;
+            raw[at] = value;
+        }
+
         let register =
             || with_message_descriptor(&site.descriptor, &values, |it| site.register(it, &kinds));
-        let Some(id) = is_split.then(|| site.cached(&kinds).or_else(register)).flatten() else {
+        let id = if is_deferrable { site.cached(&kinds).or_else(register) } else { None };
+        let Some(id) = id else {
             let Some(route) = self.call_filter().route_described(severity, site) else {
                 return Ok(());
             };
             return self.expand_formatted(route, &site.descriptor, message, values);
         };
+
         let Some(route) = self.call_filter().route_site(severity, id) else { return Ok(()) };
         let mut text = Text::default();
         if text.write_fmt(message).is_err() || !text.is_whole() {
             return self.writer.refuse(Refusal::Invalid);
         }
+
         raw[0] = Raw::Bytes(text.as_bytes());
         self.push_raw(route, id, &raw)
     }
 
     /// Routes a call of the registered call site `id`, and logs its `values`.
+    // Not inlined, so that its callers, which first try the fast path, stay small.
     #[inline(never)]
     pub(super) fn log_registered(
         &self,
@@ -148,9 +163,11 @@ impl SiteWriter<'_> {
         let Some(body) = body else {
             return self.writer.refuse(Refusal::Invalid);
         };
+
         self.writer.ship_trail_if_error(route, Tag::default(), |ids| {
             label::visit_attributes(id, values, &mut |name, value| ids.add(name, value));
         });
+
         let body = body.with_time(self.envelope.time);
         if self.envelope.decimal_point == POINT
             && self.writer.attempt(
@@ -162,11 +179,12 @@ impl SiteWriter<'_> {
         {
             return Ok(());
         }
+
         self.copy_and_push(route, id, values)
     }
 
     /// Copies valid `values` to an array, so that the slow path need not be generic over their
-    /// type.
+    /// type. It is not inlined, so that the fast path has no such array on its stack.
     #[cold]
     #[inline(never)]
     fn copy_and_push(&self, route: Route, id: SiteId, values: impl Values) -> Result<(), Code> {
@@ -177,6 +195,7 @@ impl SiteWriter<'_> {
         for at in id.variable() {
             raw[at] = Raw::Bytes(values.bytes(at).unwrap_or_default());
         }
+
         self.push_slowly(route, id, &raw[..id.count()])
     }
 
@@ -187,6 +206,7 @@ impl SiteWriter<'_> {
         {
             return Ok(());
         }
+
         site::decode(id.encoded().unwrap_or_default(), |descriptor, kinds| {
             self.expand_raw(route, descriptor, kinds, values)
         })
@@ -223,9 +243,11 @@ impl SiteWriter<'_> {
         if !self.can_defer(growth, body.encoded_bytes()) {
             return self.compose(route, id, values, tag);
         }
+
         self.writer.ship_trail_if_error(route, tag, |ids| {
             label::visit_attributes(id, values, &mut |name, value| ids.add(name, value));
         });
+
         let body = Tagged { body: body.with_time(self.envelope.time), tag };
         let is_logged = self.writer.attempt(
             route,
@@ -236,6 +258,7 @@ impl SiteWriter<'_> {
         if is_logged || self.offer(route, body)? {
             return Ok(());
         }
+
         self.compose(route, id, values, tag)
     }
 
@@ -267,9 +290,11 @@ impl SiteWriter<'_> {
         {
             return Ok(());
         }
+
         self.unpack_and_push(route, id, body, tag)
     }
 
+    // Not inlined, so that the usual call has no array of values on its stack.
     #[cold]
     #[inline(never)]
     fn unpack_and_push(
@@ -286,6 +311,7 @@ impl SiteWriter<'_> {
     }
 
     /// Puts the record of a composed descriptor together on the calling thread, and logs it.
+    // Not inlined, so that the usual call has none of these buffers on its stack.
     #[cold]
     #[inline(never)]
     fn compose(&self, route: Route, id: SiteId, values: &[Raw<'_>], tag: Tag) -> Result<(), Code> {
@@ -294,12 +320,14 @@ impl SiteWriter<'_> {
         if decode_values(program.kinds(), values, &mut arguments).is_none() {
             return self.writer.refuse(Refusal::Invalid);
         }
+
         let mut text = Text::default();
         let mut fields = FieldsBuf::default();
         let sends_types = self.writer.core.options.sends_types;
         if program.write(&arguments, sends_types, &mut text, &mut fields).is_err() {
             return self.writer.refuse(Refusal::Invalid);
         }
+
         self.push_formatted(route, text.as_bytes(), &mut fields, program.template, tag)
     }
 
@@ -312,11 +340,15 @@ impl SiteWriter<'_> {
         kinds: &[Kind],
         values: &[Raw<'_>],
     ) -> Result<(), Code> {
-        let (mut few, mut many) = ([Argument::Null; VALUES_MAX], Vec::new());
-        let arguments = few.get_mut(..kinds.len()).unwrap_or_else(|| {
+        let mut few = [Argument::Null; VALUES_MAX];
+        let mut many = Vec::new();
+        let arguments = if kinds.len() <= VALUES_MAX {
+            &mut few[..kinds.len()]
+        } else {
             many.resize(kinds.len(), Argument::Null);
-            &mut many
-        });
+            &mut many[..]
+        };
+
         if decode_values(kinds, values, arguments).is_none() {
             return self.writer.refuse(Refusal::Invalid);
         }
@@ -351,6 +383,7 @@ impl SiteWriter<'_> {
         if !descriptor.is_valid(values.len()) {
             return self.writer.refuse(Refusal::Invalid);
         }
+
         let is_huge = |value: &Argument<'_>| match value {
             Argument::Text(bytes) | Argument::Bytes(bytes) => bytes.len() > COPIED_BYTES_MAX,
             _ => false,
@@ -358,15 +391,19 @@ impl SiteWriter<'_> {
         if values.iter().any(is_huge) && time.is_none() && !self.writer.truncates() {
             return self.writer.refuse(Refusal::TooLarge);
         }
-        let (mut text, mut fields) = (Text::default(), FieldsBuf::default());
+
+        let mut text = Text::default();
+        let mut fields = FieldsBuf::default();
         let Ok(message) = descriptor.write_message(values, decimal_point, &mut text) else {
             return self.writer.refuse(Refusal::Invalid);
         };
+
         let options = &self.writer.core.options;
         descriptor.write_location(options.sends_location, &mut fields);
         for (at, name) in descriptor.attributes(options.sends_types) {
             values[at].write_field(name, options.sends_types, descriptor.flags, &mut fields);
         }
+
         self.push_formatted(route, message, &mut fields, descriptor.template(), Tag::default())
     }
 
@@ -389,6 +426,7 @@ impl SiteWriter<'_> {
                 fields.push(TEMPLATE_NAME, Value::String(template));
             }
         }
+
         let text = masked.as_deref().unwrap_or(message);
         let body = Structured { fields: fields.fields(), time, text };
         self.writer.push_routed(route, key, &[], Tagged { body, tag }, self.envelope.caller())

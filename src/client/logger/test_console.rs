@@ -19,11 +19,13 @@ pub(super) fn print(chain: &ForkChain, encode: &dyn Fn(&mut Slice)) {
     let Some(encoded) = slice.iter().next() else { return };
     let mut reader = Reader::new(chain.settings().batch.redact.as_deref()).with_sites(None, false);
     let Ok(record) = reader.read_in(encoded.record, encoded.context.fields) else { return };
+
     let time = UtcMillis((chain.clock().wall_nanos() / 1_000_000).cast_signed());
     let severity = Some(record.severity.name().as_bytes());
     let mut strings = FieldsBuf::default();
     let attributes = record.fields().to_strings(&mut strings).pairs();
     let attributes = attributes.map(|(name, value)| (name, Some(value)));
+
     let mut text = String::new();
     line::append(&mut text, time, severity, record.body, attributes);
     // The macro panics if standard error is a broken pipe.

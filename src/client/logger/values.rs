@@ -12,6 +12,7 @@ pub(super) fn typed<'a>(value: &dyn Display, scratch: &'a mut Text) -> Value<'a>
     scratch.clear();
     let _partial = write!(scratch, "{value}");
     let length = scratch.as_bytes().len();
+
     let scalar = match scratch.as_bytes() {
         // No string type fits in one byte.
         text @ (b"true" | b"false") if size_of_val(value) == 1 => {
@@ -31,11 +32,14 @@ pub(super) fn typed<'a>(value: &dyn Display, scratch: &'a mut Text) -> Value<'a>
 /// precision. Only numbers pad with zeros, and only floats then print a decimal point.
 fn number(value: &dyn Display, scratch: &mut Text) -> Option<Value<'static>> {
     let text = str::from_utf8(scratch.as_bytes()).ok()?;
-    let (length, double) = (text.len(), text.parse::<f64>().ok()?);
+    let length = text.len();
+    let double = text.parse::<f64>().ok()?;
     let integer = text.parse().map(Value::Signed).or_else(|_| text.parse().map(Value::Unsigned));
+
     let width = usize::from(u16::try_from(length + "0.0".len()).ok()?);
     write!(scratch, "{value:0width$.1}").ok()?;
     let padded = &scratch.as_bytes()[length..];
+
     if padded.len() != width || padded.contains(&b' ') {
         None
     } else if padded.contains(&b'.') || padded.last().is_some_and(u8::is_ascii_alphabetic) {

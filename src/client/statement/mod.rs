@@ -29,13 +29,15 @@ pub const fn descriptor(
     // A message without attributes is treated as a format string even if it has no placeholders, so
     // that the `template` option sends it.
     let mut dialect = if names.is_empty() { Dialect::Rust } else { Dialect::Literal };
-    let (format, mut at) = (format.as_bytes(), 0);
+    let format = format.as_bytes();
+    let mut at = 0;
     while at < format.len() {
         if matches!(format[at], b'{' | b'}') {
             dialect = Dialect::Rust;
         }
         at += 1;
     }
+
     let location = Location { file: file.as_bytes(), line, function: b"" };
     Descriptor {
         dialect,

@@ -46,9 +46,10 @@ impl Visit for BridgedSite {
     fn record_str(&mut self, field: &Field, value: &str) {
         let start = || &value[..backport::floor_char_boundary(value, TEXT_BYTES_MAX)];
         let end = || {
-            &value
-                [backport::ceil_char_boundary(value, value.len().saturating_sub(TEXT_BYTES_MAX))..]
+            let excess = value.len().saturating_sub(TEXT_BYTES_MAX);
+            &value[backport::ceil_char_boundary(value, excess)..]
         };
+
         match field.name() {
             "log.target" => self.target.set(start()),
             "log.module_path" => self.module.set(start()),

@@ -75,6 +75,7 @@ impl<S: Subscriber + for<'a> LookupSpan<'a>> Callsites<S> {
         if self.is_registered {
             return self.filtered.register_callsite(metadata);
         }
+
         let interest = self.filtered.filter().callsite_enabled(metadata);
         // `never` would apply to all layers, while `always` leaves the decision to them.
         if interest.is_never() { Interest::always() } else { interest }
@@ -86,6 +87,7 @@ impl<S: Subscriber + for<'a> LookupSpan<'a>> Callsites<S> {
             // The subscriber would apply the hint of a hidden filter to its unfiltered layers.
             return Some(if self.found.get().is_some() { wanted } else { LevelFilter::TRACE });
         }
+
         Some(wanted.max(*self.level_of_others.get_or_init(LevelFilter::current)))
     }
 }
@@ -109,11 +111,13 @@ impl<S> Filter<S> for Wanted<S> {
 
     fn callsite_enabled(&self, metadata: &'static Metadata<'static>) -> Interest {
         AdapterApi::of(&self.of_client.client).levels().note_origin(site(metadata).origin());
+
         if self.own.callsite_enabled(metadata).is_never()
             && !self.lowest_hidden().allows(severity(*metadata.level()))
         {
             return Interest::never();
         }
+
         Filter::<S>::callsite_enabled(&self.of_client, metadata)
     }
 

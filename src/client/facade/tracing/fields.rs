@@ -70,12 +70,14 @@ impl Fields<'_> {
     /// can describe only one exception. The result is therefore `false` if one was already added,
     /// or if the event has its own `exception.*` or `error.*` fields.
     fn wants_exception(&self, field: &Field) -> bool {
+        let describes_exception = |other: Field| {
+            other.name().starts_with("exception.") || other.name().starts_with("error.")
+        };
+
         self.scratch.sends_types
             && self.origin == Origin::Event
             && !self.scratch.has(EXCEPTION_MESSAGE)
-            && field.callsite().0.metadata().fields().iter().all(|other| {
-                !other.name().starts_with("exception.") && !other.name().starts_with("error.")
-            })
+            && !field.callsite().0.metadata().fields().iter().any(describes_exception)
     }
 
     /// Returns the buffer to append a message to. If it already has text, a space is added first,
@@ -153,12 +155,14 @@ impl Visit for Fields<'_> {
 
     fn record_error(&mut self, field: &Field, value: &(dyn Error + 'static)) {
         self.take(field, format_args!("{value}"));
+
         let has_sources = value.source().is_some();
         if has_sources {
             // The name and the text are those of `tracing_subscriber::fmt`.
             let name = [field.name(), ".sources"].concat();
             self.scratch.add(&name, format_args!("[{}]", sources(value, ", ")));
         }
+
         if self.wants_exception(field) {
             self.scratch.add(EXCEPTION_MESSAGE, format_args!("{value}"));
             if has_sources {
@@ -173,8 +177,10 @@ impl Visit for Fields<'_> {
 fn sources<'a>(error: &'a (dyn Error + 'static), separator: &'a str) -> impl fmt::Display + 'a {
     backport::from_fn(move |f| {
         let chain = std::iter::successors(error.source(), |&source| source.source());
-        chain.take(SOURCES_MAX).enumerate().try_for_each(|(at, source)| {
-            write!(f, "{}{source}", if at == 0 { "" } else { separator })
-        })
+        for (at, source) in chain.take(SOURCES_MAX).enumerate() {
+            let separator = if at == 0 { "" } else { separator };
+            write!(f, "{separator}{source}")?;
+        }
+        Ok(())
     })
 }

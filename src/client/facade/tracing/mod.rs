@@ -233,6 +233,7 @@ impl Layer {
         if metadata.name() != BRIDGED {
             return self.adapter.admit(severity, Some(site(metadata)));
         }
+
         if !self.adapter.logger.is_enabled(severity) {
             return None;
         }
@@ -249,8 +250,11 @@ impl Layer {
     ) {
         self.adapter.log(Some(admission), |scratch| {
             self.add_event(scratch, event);
-            scratch.is_detached = !event.is_contextual()
+
+            let has_other_parent = !event.is_contextual()
                 && (event.is_root() || event.parent() != context.current_span().id());
+            scratch.is_detached = has_other_parent;
+
             if let Some(innermost) = context.event_span(event) {
                 self.add_spans(scratch, admission, &innermost, passes);
             }
@@ -264,11 +268,14 @@ impl Layer {
             event.record(&mut Fields { scratch, origin });
             return scratch.add_new(TARGET, metadata.target());
         }
+
         event.record(&mut Fields { scratch, origin: Origin::Event });
-        match scratch.has(TARGET) {
-            true => scratch.add_new(SHADOWED_TARGET, metadata.target()),
-            false => scratch.add_scalar(TARGET, Value::String(metadata.target().as_bytes())),
+        if scratch.has(TARGET) {
+            scratch.add_new(SHADOWED_TARGET, metadata.target());
+        } else {
+            scratch.add_scalar(TARGET, Value::String(metadata.target().as_bytes()));
         }
+
         self.adapter.add_location(scratch, metadata.file(), metadata.line());
         if self.sends_event_names && !metadata.name().starts_with(UNNAMED_PREFIX) {
             scratch.add_new("event.name", metadata.name());
@@ -284,6 +291,7 @@ impl Layer {
     ) {
         let metadata = span.metadata();
         let timing = span.extensions().get::<SpanState>().and_then(|state| state.timing);
+
         self.adapter.log(Some(admission), |scratch| {
             scratch.text.push_str(END_MESSAGE);
             if let Some(timing) = timing {
@@ -291,6 +299,7 @@ impl Layer {
             }
             scratch.add_new(TARGET, metadata.target());
             self.adapter.add_location(scratch, metadata.file(), metadata.line());
+
             // The span has been left, so the thread's OpenTelemetry context is that of another.
             scratch.is_detached = true;
             self.add_spans(scratch, admission, span, passes);
@@ -325,16 +334,19 @@ impl Layer {
         let metadata = span.metadata();
         let api = self.adapter.api();
         let level = severity(*metadata.level());
-        if !self.is_always_shown(level) && !api.levels().keeps_span(level, site(metadata).origin())
-        {
+        let may_be_shown =
+            self.is_always_shown(level) || api.levels().keeps_span(level, site(metadata).origin());
+        if !may_be_shown {
             return;
         }
+
         SpanBuffers::with(&mut |buffers| {
             let scratch = &mut buffers.fields;
             scratch.sends_types = api.options().sends_types;
             // Values are formatted before the extensions are locked, because formatting can log or
             // read this span.
             values.record(&mut Fields { scratch, origin: Origin::Span });
+
             let mut extensions = span.extensions_mut();
             let mut state = extensions.remove::<SpanState>().unwrap_or_default();
             state.update(scratch);
@@ -381,16 +393,18 @@ impl Layer {
             let mut inherit = |span: &SpanRef<'_, S>| {
                 let metadata = span.metadata();
                 let level = severity(*metadata.level());
-                if !self.is_always_shown(level)
-                    && !self.adapter.shows_span(admission, level, site(metadata))
-                {
+                let is_shown = self.is_always_shown(level)
+                    || self.adapter.shows_span(admission, level, site(metadata));
+                if !is_shown {
                     return;
                 }
+
                 let extensions = span.extensions();
                 let state = extensions.get();
                 if self.has_passed(state) {
                     return buffers.inherit(span.name(), state, scratch, self.span_attribute);
                 }
+
                 // The application's filter may lock them too.
                 drop(extensions);
                 if passes(metadata) {
@@ -398,12 +412,14 @@ impl Layer {
                     buffers.inherit(span.name(), extensions.get(), scratch, self.span_attribute);
                 }
             };
+
             inherit(innermost);
             for outer in std::iter::successors(innermost.parent(), SpanRef::parent) {
                 inherit(&outer);
             }
             buffers.add_to(scratch, self.span_attribute);
         });
+
         if self.adapter.api().levels().recorder_threshold() != Threshold::OFF
             && let Some(request) = request_span(innermost)
         {
@@ -476,8 +492,12 @@ fn request_span<'a, S: LookupSpan<'a>>(innermost: &SpanRef<'a, S>) -> Option<Spa
 
 #[inline]
 fn site<'a>(metadata: &Metadata<'a>) -> Site<'a> {
-    let (module, file, line) = (metadata.module_path(), metadata.file(), metadata.line());
-    Site { target: metadata.target(), module, file, line }
+    Site {
+        target: metadata.target(),
+        module: metadata.module_path(),
+        file: metadata.file(),
+        line: metadata.line(),
+    }
 }
 
 #[inline]

@@ -30,11 +30,13 @@ pub(super) fn parse(client: &Client, variable: &str, text: &str) -> Targets {
             valid.push(directive.trim_end_matches('='));
         }
     }
+
     if !valid.is_empty()
         && let Ok(targets) = valid.join(",").parse()
     {
         return targets;
     }
+
     let has_level = client.fork_chain().settings().client.is_level_set.0;
     Targets::new().with_default(if has_level { Level::TRACE } else { Level::INFO })
 }
@@ -61,6 +63,7 @@ impl<S: Subscriber + for<'a> LookupSpan<'a>> OwnLevels<S> {
         if !is_enabled {
             return self.judge_hidden(level, site, context);
         }
+
         if self.own.event_enabled(event, context) { Verdict::Passes } else { Verdict::Discarded }
     }
 
@@ -87,8 +90,9 @@ impl<S: Subscriber + for<'a> LookupSpan<'a>> OwnLevels<S> {
         context: &Context<'_, S>,
     ) -> bool {
         let levels = self.layer.adapter.api().levels();
+        let is_as_verbose = verdict != Verdict::Passes && *span.level() <= level;
         self.own.enabled(span, context)
-            || verdict != Verdict::Passes && *span.level() <= level
+            || is_as_verbose
             || levels.override_enables(severity(*span.level()), site(span).origin())
     }
 
@@ -105,10 +109,12 @@ impl<S: Subscriber + for<'a> LookupSpan<'a>> OwnLevels<S> {
         let level = *span.metadata().level();
         let site = site(span.metadata());
         let has_passed = self.layer.has_passed(span.extensions().get());
-        let verdict = match has_passed || self.own.enabled(span.metadata(), context) {
-            true => Verdict::Passes,
-            false => self.judge_hidden(level, site, context),
+        let verdict = if has_passed || self.own.enabled(span.metadata(), context) {
+            Verdict::Passes
+        } else {
+            self.judge_hidden(level, site, context)
         };
+
         if let Some(admission) = self.layer.adapter.admit_judged(verdict, severity(level), site) {
             self.layer.log_end(span, admission, &|span| self.shows(span, level, verdict, context));
         }

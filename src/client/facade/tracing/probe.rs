@@ -47,13 +47,16 @@ impl Probe {
     fn reach_of_recorder(&self) -> Reach {
         let Some(level) = lowest_level(self.recorder) else { return Reach::Complete };
         // The maximum is OFF until there is a subscriber, and an exit must not call that.
-        if !own_thread::is_ours() || exit::has_begun() || LevelFilter::current() == LevelFilter::OFF
-        {
+        let may_ask = own_thread::is_ours()
+            && !exit::has_begun()
+            && LevelFilter::current() != LevelFilter::OFF;
+        if !may_ask {
             return Reach::Complete;
         }
         if self.is_split && level <= LevelFilter::current() {
             return Reach::Complete;
         }
+
         let target = application_target();
         let is_known = level > LevelFilter::current() || passes(&target, Level::ERROR);
         if is_known && !passes(&target, level) { hidden(level) } else { Reach::Complete }
@@ -65,15 +68,20 @@ impl Framework for Probe {
         if directives.is_empty() {
             return self.reach_of_recorder();
         }
+
         // The question leaves a verdict behind, which could hide the thread's next event.
         if !own_thread::is_ours() {
             return Reach::Pending;
         }
+
         for (target, threshold) in directives.rules() {
-            if let Some(level) = lowest_level(threshold).filter(|level| !passes(target, *level)) {
+            if let Some(level) = lowest_level(threshold)
+                && !passes(target, level)
+            {
                 return hidden(level);
             }
         }
+
         match directives.default_threshold().and_then(lowest_level) {
             Some(level) if !passes_for_application(level) => hidden(level),
             Some(_) | None => Reach::Complete,
@@ -125,10 +133,13 @@ fn passes(target: &str, level: Level) -> bool {
     if level > LevelFilter::current() {
         return false;
     }
+
     dispatcher::get_default(|subscriber| {
         HAS_REACHED_LAYER.set(false);
         // A subscriber that is not the global one cannot be asked from this thread.
-        subscriber.is::<NoSubscriber>()
-            || subscriber.enabled(&metadata(target, level)) && HAS_REACHED_LAYER.get()
+        if subscriber.is::<NoSubscriber>() {
+            return true;
+        }
+        subscriber.enabled(&metadata(target, level)) && HAS_REACHED_LAYER.get()
     })
 }

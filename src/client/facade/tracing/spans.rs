@@ -51,6 +51,7 @@ impl SpanState {
                 recorded.push(name, value);
             }
         }
+
         self.fields = OwnedFields::new(recorded.attributes.fields());
         self.names = recorded.names;
     }
@@ -75,6 +76,7 @@ impl SpanBuffers {
             work(&mut buffers);
             Some(())
         });
+
         // The thread is exiting, or the formatting of a span's field has used `tracing`.
         if outcome.ok().flatten().is_none() {
             work(&mut Self::default());
@@ -91,6 +93,7 @@ impl SpanBuffers {
     ) {
         self.path.push(span);
         let Some(state) = state else { return };
+
         let mut taken = NameSet::of(path_attribute.as_bytes());
         taken.add(record.names);
         taken.add(self.fields.names);
@@ -102,11 +105,13 @@ impl SpanBuffers {
         if taken.may_overlap(state.names) && fields.pairs().any(|(name, _)| is_taken(name)) {
             return self.inherit_qualified(span, fields, record, path_attribute);
         }
+
         self.fields.attributes.extend(fields);
         self.fields.names.add(state.names);
     }
 
     /// Collects `fields` one by one, with the name of their `span` before each name that is taken.
+    // Not inlined, so that `inherit` stays small for the usual span, whose names are all free.
     #[inline(never)]
     fn inherit_qualified(
         &mut self,
@@ -131,12 +136,14 @@ impl SpanBuffers {
     /// Adds the names and the fields of the collected spans to `record`.
     pub(super) fn add_to(&mut self, record: &mut Scratch, path_attribute: &str) {
         let Some((outermost, others)) = self.path.split_last() else { return };
+
         let path = &mut self.fields.text;
         path.push_str(outermost);
         for span in others.iter().rev() {
             path.push(':');
             path.push_str(span);
         }
+
         let name = if record.has(path_attribute) { SHADOWED_PATH } else { path_attribute };
         record.add_scalar(name, Value::String(path.as_bytes()));
         record.attributes.extend(self.fields.attributes.fields());
@@ -144,6 +151,7 @@ impl SpanBuffers {
     }
 }
 
+// Not inlined, because a `NameSet` answers most questions without it.
 #[inline(never)]
 fn is_taken(name: &[u8], earlier: [&Scratch; 2], path_attribute: &str) -> bool {
     name == path_attribute.as_bytes() || earlier.iter().any(|attributes| attributes.has(name))

@@ -1,9 +1,7 @@
 //! Fields that many records share: bound to a logger, or to a scope on the current thread.
 //!
-//! * The fields are stored with the records, so they survive a crash, and `redact` applies to them.
-//! * If names are equal, the call's attribute wins, then the logger's, then the innermost scope's.
-//! * In Rust, C and C++, a logger holds up to 64 fields in 4 KiB, and so do a thread's scopes
-//!   together. The excess becomes `[truncated]`.
+//! The fields are stored with the records, so they survive a crash, and `redact` applies to them.
+//! [`Context`] documents their precedence and their limits.
 
 use std::fmt;
 use std::marker::PhantomData;
@@ -77,14 +75,17 @@ impl Context {
     pub fn with_trace(self, trace_id: [u8; 16], span_id: [u8; 8]) -> Self {
         let mut fields = FieldsBuf::default();
         for (name, id) in [("trace_id", &trace_id[..]), ("span_id", &span_id)] {
+            let is_valid = id.iter().any(|byte| *byte != 0);
+            if !is_valid {
+                continue;
+            }
+
             let nibbles = id.iter().flat_map(|byte| [byte >> 4, byte & 15]);
             let mut digits = [0; 32];
             for (digit, nibble) in digits.iter_mut().zip(nibbles) {
                 *digit = b"0123456789abcdef"[usize::from(nibble)];
             }
-            if id.iter().any(|byte| *byte != 0) {
-                fields.push(name, Value::String(&digits[..2 * id.len()]));
-            }
+            fields.push(name, Value::String(&digits[..2 * id.len()]));
         }
         self.with_fields(fields.fields())
     }
@@ -126,9 +127,11 @@ fn with_legal_names(fields: Fields<'_>, then: &mut dyn FnMut(Fields<'_>)) {
     if !fields.pairs().any(|(name, _)| is_reserved(name)) {
         return then(fields);
     }
+
     let mut renamed = FieldsBuf::default();
     for (name, value) in fields {
-        renamed.push([if is_reserved(name) { &b"_"[..] } else { b"" }, name].concat(), value);
+        let prefix: &[u8] = if is_reserved(name) { b"_" } else { b"" };
+        renamed.push([prefix, name].concat(), value);
     }
     then(renamed.fields());
 }
