@@ -23,6 +23,7 @@ pub(crate) unsafe fn bytes<'a>(at: *const c_char, length: usize) -> Result<&'a [
     if length > isize::MAX as usize {
         return Err(Code::RecordTooLarge);
     }
+
     // SAFETY: not NULL, not longer than a slice may be, and readable by the caller's promise.
     Ok(unsafe { std::slice::from_raw_parts(at.cast(), length) })
 }
@@ -69,10 +70,12 @@ impl TextBuffer {
         if self.at.is_null() || self.size == 0 {
             return;
         }
+
         let mut length = text.len().min(self.size - 1);
         while !text.is_char_boundary(length) {
             length -= 1;
         }
+
         // SAFETY: `length` bytes and a NUL are at most `size`, writable by the promise of `new`.
         unsafe {
             std::ptr::copy_nonoverlapping(text.as_ptr().cast(), self.at, length);
@@ -125,6 +128,7 @@ pub(crate) unsafe fn rest_is_zero<T>(at: *const T, size: usize) -> Result<(), Co
     if size > STRUCT_BYTES_MAX {
         return Err(Code::InvalidArgument);
     }
+
     // SAFETY: within the `size` bytes of the caller's promise.
     let rest = unsafe { std::slice::from_raw_parts(at.cast::<u8>().add(known), size - known) };
     if rest.iter().all(|byte| *byte == 0) { Ok(()) } else { Err(Code::InvalidArgument) }

@@ -62,6 +62,7 @@ pub unsafe extern "C" fn logdrive_take_records(
                 attributes: attributes.as_ptr(),
                 attributes_count: attributes.len() as u64,
             };
+
             // SAFETY: promised by the caller; `logged` and `attributes` outlive the call.
             sanitizers::call_host(|| unsafe { callback(&raw const record, user_data) });
         }

@@ -40,12 +40,14 @@ pub unsafe extern "C" fn logdrive_config_set(
     guard::blocking(|| {
         // SAFETY: promised by the caller.
         let report = unsafe { TextBuffer::new(error, error_size) };
-        report.report((|| {
+        let set = || {
             // SAFETY: promised by the caller.
-            let (name, value) =
-                unsafe { (arguments::c_text(name, "name")?, arguments::c_text(value, "value")?) };
+            let name = unsafe { arguments::c_text(name, "name")? };
+            // SAFETY: promised by the caller.
+            let value = unsafe { arguments::c_text(value, "value")? };
             handles::change_config(config, |config| config.set(name, value))?.map_err(Error::from)
-        })())
+        };
+        report.report(set())
     })
 }
 
@@ -63,11 +65,12 @@ pub unsafe extern "C" fn logdrive_config_load_file(
     guard::blocking(|| {
         // SAFETY: promised by the caller.
         let report = unsafe { TextBuffer::new(error, error_size) };
-        report.report((|| {
+        let load = || {
             // SAFETY: promised by the caller.
             let path = OsStr::from_bytes(unsafe { arguments::c_bytes(path, "path")? });
             handles::change_config(config, |config| config.load_file(path))?.map_err(Error::from)
-        })())
+        };
+        report.report(load())
     })
 }
 
@@ -84,12 +87,11 @@ pub unsafe extern "C" fn logdrive_config_load_environment(
     guard::blocking(|| {
         // SAFETY: promised by the caller.
         let report = unsafe { TextBuffer::new(error, error_size) };
-        let load = |config: &mut Config| config.load_environment(std::env::vars_os());
-        report.report(
-            handles::change_config(config, load)
+        let load = || {
+            handles::change_config(config, |config| config.load_environment(std::env::vars_os()))?
                 .map_err(Error::from)
-                .and_then(|loaded| loaded.map_err(Error::from)),
-        )
+        };
+        report.report(load())
     })
 }
 

@@ -147,7 +147,10 @@ pub unsafe extern "C" fn logdrive_scope_enter_trace(
 /// Returns LOGDRIVE_INVALID_ARGUMENT if the scope has ended or belongs to another thread.
 #[unsafe(no_mangle)]
 pub extern "C" fn logdrive_scope_exit(scope: u64) -> i32 {
-    guard::code(|| (scope == 0 || Scope::exit(scope)).then_some(()).ok_or(Code::InvalidArgument))
+    guard::code(|| {
+        let has_ended = scope == 0 || Scope::exit(scope);
+        if has_ended { Ok(()) } else { Err(Code::InvalidArgument) }
+    })
 }
 
 fn enter(context: &Context) -> Result<u64, Code> {

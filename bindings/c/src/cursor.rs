@@ -51,6 +51,7 @@ pub unsafe extern "C" fn logdrive_log_and_bind(
 
 /// # Safety
 /// As for [`logdrive_log_and_bind`].
+// Not inlined, because the frame of `logdrive_log_and_bind` must stay small.
 #[inline(never)]
 unsafe fn log_and_bind(
     logger: *mut LoggerHandle,
@@ -64,8 +65,10 @@ unsafe fn log_and_bind(
     if site::suppress(logger, severity, id) {
         return Code::Ok.number();
     }
+
     // SAFETY: promised by the caller.
     let code = unsafe { logdrive_log_registered(logger, severity, id, values) };
+
     // SAFETY: promised by the caller. The table is the calling thread's, so it outlives this call.
     if let Some(table) = unsafe { table_for(bindings, version).as_ref() } {
         handles::fast(logger).share_bindings(table);
@@ -84,6 +87,7 @@ unsafe fn table_for(bindings: *mut c_void, version: u32) -> *const [Cell<Binding
     if version < SHARED_TABLE_VERSION_MIN {
         return bindings.cast();
     }
+
     let table = SHARED_TABLE.with(|table| ptr::from_ref(&table.0));
     // SAFETY: promised by the caller.
     unsafe { bindings.cast::<*const [Cell<Binding>; BINDINGS]>().write(table) };

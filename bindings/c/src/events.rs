@@ -87,31 +87,30 @@ unsafe impl<T> Sync for Host<T> {}
 
 impl Host<Event> {
     fn call(&self, event: &CoreEvent) {
-        let (kind, text, first_record, count) = match event {
-            CoreEvent::ReceiverUp { address } => {
-                (LOGDRIVE_EVENT_RECEIVER_UP, address.clone(), 0, 0)
-            }
-            CoreEvent::ReceiverDown { address } => {
-                (LOGDRIVE_EVENT_RECEIVER_DOWN, address.clone(), 0, 0)
-            }
-            CoreEvent::Loss { first_record, count, cause, .. } => {
-                (LOGDRIVE_EVENT_LOSS, (*cause).to_owned(), *first_record, *count)
-            }
-            CoreEvent::SpoolFull => (LOGDRIVE_EVENT_SPOOL_FULL, String::new(), 0, 0),
-            CoreEvent::SpoolHasRoom => (LOGDRIVE_EVENT_SPOOL_HAS_ROOM, String::new(), 0, 0),
-            CoreEvent::SlotAdopted { instance, stored } => {
-                (LOGDRIVE_EVENT_SLOT_ADOPTED, instance.to_string(), 0, *stored)
+        let (kind, text) = match event {
+            CoreEvent::ReceiverUp { address } => (LOGDRIVE_EVENT_RECEIVER_UP, address.clone()),
+            CoreEvent::ReceiverDown { address } => (LOGDRIVE_EVENT_RECEIVER_DOWN, address.clone()),
+            CoreEvent::Loss { cause, .. } => (LOGDRIVE_EVENT_LOSS, (*cause).to_owned()),
+            CoreEvent::SpoolFull => (LOGDRIVE_EVENT_SPOOL_FULL, String::new()),
+            CoreEvent::SpoolHasRoom => (LOGDRIVE_EVENT_SPOOL_HAS_ROOM, String::new()),
+            CoreEvent::SlotAdopted { instance, .. } => {
+                (LOGDRIVE_EVENT_SLOT_ADOPTED, instance.to_string())
             }
             CoreEvent::PromiseWeaker { text } => {
-                (LOGDRIVE_EVENT_CRASH_SAFETY_REDUCED, text.clone(), 0, 0)
+                (LOGDRIVE_EVENT_CRASH_SAFETY_REDUCED, text.clone())
             }
-            other => (LOGDRIVE_EVENT_OTHER, format!("{other:?}"), 0, 0),
+            other => (LOGDRIVE_EVENT_OTHER, format!("{other:?}")),
         };
+        let (first_record, count) = match event {
+            CoreEvent::Loss { first_record, count, .. } => (*first_record, *count),
+            CoreEvent::SlotAdopted { stored, .. } => (0, *stored),
+            _ => (0, 0),
+        };
+
         // Neither addresses nor reasons have a NUL in them.
         let text = CString::new(text).unwrap_or_default();
         let struct_size = size_of::<Event>() as u32;
-        let event = Event { struct_size, kind, text: text.as_ptr(), first_record, count };
-        self.invoke(&event);
+        self.invoke(&Event { struct_size, kind, text: text.as_ptr(), first_record, count });
     }
 }
 
@@ -156,8 +155,7 @@ pub unsafe extern "C" fn logdrive_config_on_event(
     free_user_data: FreeUserData,
 ) -> i32 {
     guard::blocking(|| {
-        let host = Host { callback, user_data, free_user_data };
-        let host = Arc::new(host);
+        let host = Arc::new(Host { callback, user_data, free_user_data });
         let changed = handles::change_config(config, |config| {
             let host = host.clone();
             match callback {
@@ -189,10 +187,14 @@ pub unsafe extern "C" fn logdrive_config_on_warning(
     guard::blocking(|| {
         let host = Arc::new(Host { callback, user_data, free_user_data });
         handles::change_config(config, |config| {
-            let host = callback.map(|_| host.clone()).ok_or(Code::InvalidArgument)?;
+            if callback.is_none() {
+                return Err(Code::InvalidArgument);
+            }
+
+            let host = host.clone();
             config.on_warning(move |warning| {
-                let [kind, message] =
-                    [warning.kind.name(), &warning.message].map(|text| format!("{text}\0"));
+                let kind = format!("{}\0", warning.kind.name());
+                let message = format!("{}\0", warning.message);
                 host.invoke(&Warning {
                     struct_size: size_of::<Warning>() as u64,
                     kind: kind.as_ptr().cast(),

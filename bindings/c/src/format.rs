@@ -100,15 +100,18 @@ unsafe fn log(
     let Argument::Text(format) = (unsafe { format.argument()? }) else {
         return Err(Code::InvalidArgument);
     };
+
     let has_real = values.iter().any(|value| value.kind == codes::LOGDRIVE_KIND_REAL);
     let format = match dialect {
         codes::LOGDRIVE_FORMAT_PRINTF => (Dialect::Printf, format, decimal_point(has_real)),
         codes::LOGDRIVE_FORMAT_BRACES => (Dialect::Holes, format, decimal_point(false)),
         _unknown => return Err(Code::InvalidArgument),
     };
+
     // SAFETY: promised by the caller.
     let arguments = values.iter().map(|value| unsafe { value.argument() });
-    let (mut few, many);
+    let mut few;
+    let many;
     let arguments = if values.len() > FEW {
         many = arguments.collect::<Result<Vec<_>, _>>()?;
         &many
@@ -120,6 +123,7 @@ unsafe fn log(
         // SAFETY: as many were written as there are values.
         unsafe { std::slice::from_raw_parts(few.as_ptr().cast(), values.len()) }
     };
+
     Ok(AdapterApi::of(logger).log_format(severity, format, location, arguments))
 }
 

@@ -140,6 +140,7 @@ impl Host {
             own_severity: lowest.map_or(0, |it| it.number().into()),
             rules: (&raw const rules).cast(),
         };
+
         if !lock() {
             return Reach::Pending;
         }
@@ -155,6 +156,7 @@ impl Host {
             }
         }
         unlock();
+
         reach
     }
 }
@@ -183,14 +185,15 @@ fn number(threshold: Option<Threshold>) -> i32 {
 
 /// Returns `false` if the holder has kept the lock for too long.
 fn lock() -> bool {
-    (0..WAIT_STEPS_MAX).any(|_| {
+    for _ in 0..WAIT_STEPS_MAX {
         // Acquire: pairs with `unlock`.
         let was_locked = IS_LOCKED.swap(true, Ordering::Acquire);
-        if was_locked {
-            std::thread::sleep(WAIT_STEP);
+        if !was_locked {
+            return true;
         }
-        !was_locked
-    })
+        std::thread::sleep(WAIT_STEP);
+    }
+    false
 }
 
 fn unlock() {
@@ -243,11 +246,13 @@ pub unsafe extern "C" fn logdrive_add_framework(
     guard::blocking(|| {
         callback.ok_or(Code::InvalidArgument)?;
         let logger = Logger::clone(&*handles::client(client)?);
+
         // Relaxed: the swap only elects one thread.
         if !HAS_FORK_HANDLERS.swap(true, Ordering::Relaxed) {
             // SAFETY: the handlers cannot unwind, and the C library forgets them at an unload.
             unsafe { libc::pthread_atfork(Some(before_fork), Some(in_parent), Some(in_child)) };
         }
+
         let place = Place::claim();
         let host = Arc::new(Host {
             callback,
@@ -257,6 +262,7 @@ pub unsafe extern "C" fn logdrive_add_framework(
         });
         place.host.swap(Some(host.clone()));
         place.replace_key(CLAIMED, host.user_data);
+
         AdapterApi::of(&logger).levels().add_framework(&(host as Arc<dyn Framework>));
         Ok(())
     })
@@ -271,6 +277,7 @@ pub extern "C" fn logdrive_remove_framework(user_data: *mut c_void) -> i32 {
         for place in std::iter::successors(PLACES.get(), |place| place.next.get()) {
             place.replace_key(user_data.addr(), FREE);
         }
+
         if !lock() {
             return Err(Code::DeadlineExceeded);
         }
@@ -298,6 +305,7 @@ pub unsafe extern "C" fn logdrive_wanted_for(
         let (Some(rules), Ok(name)) = (rules, unsafe { arguments::bytes(name, length) }) else {
             return LOGDRIVE_WANTED_NONE;
         };
+
         rules.note_logger(name);
         level_rules::wanted_for(rules.directives, name).number().into()
     })

@@ -125,6 +125,7 @@ impl Table {
         if let Ok(child) = children::get(handle) {
             return Ok(child.root);
         }
+
         let owner = self.0.iter().find(|(client, entry)| match entry {
             Entry::Client(it) => children::belongs_to(handle, **client, it.first_child_serial),
             Entry::Config(_) | Entry::Logger(_) => false,
@@ -223,6 +224,7 @@ pub(crate) fn add_client(
     let core = client.clone();
     let first_child_serial = children::next_serial();
     let entry = ClientEntry { client, first_child_serial, sharing: sharing.map(Arc::new) };
+
     let stored = Table::change(|table| {
         if let Some(known) = table.find_shared(|other, _| other.is_same(&core)) {
             return Ok(known);
@@ -234,6 +236,7 @@ pub(crate) fn add_client(
         levels::release(handle);
         return Ok(std::ptr::without_provenance_mut(stored));
     }
+
     let control = AdapterApi::of(&core).levels();
     control.link_filter(levels::index(handle) as u16);
     control.watch(Box::new(move |thresholds| {
@@ -255,18 +258,18 @@ pub(crate) fn client(handle: *const ClientHandle) -> Result<Client, Code> {
 /// Takes a client and its loggers out of the table.
 pub(crate) fn remove_client(handle: *const ClientHandle) -> Result<ClientEntry, Code> {
     let owner = handle.addr();
-    Table::change(|table| match table.find(owner)? {
+    let entry = Table::change(|table| match table.find(owner)? {
         Entry::Client(client) => {
             let client = client.clone();
             table.0.retain(|handle, _| handle / STEP != owner / STEP);
             Ok(client)
         }
         Entry::Config(_) | Entry::Logger(_) => Err(Code::InvalidArgument),
-    })
-    .inspect(|_| {
-        levels::release(owner);
-        children::remove_all(owner);
-    })
+    })?;
+
+    levels::release(owner);
+    children::remove_all(owner);
+    Ok(entry)
 }
 
 /// Returns the handle for a client's logger. The same stream always gets the same handle.
@@ -276,6 +279,7 @@ pub(crate) fn add_logger(
 ) -> Result<*mut LoggerHandle, Code> {
     let owner = owner.addr();
     let handle = owner | LOGGER | usize::from(AdapterApi::of(logger).stream_id().0) << STREAM_SHIFT;
+
     Table::change(|table| {
         // The client may have been closed since its logger was made.
         table.find(owner)?;
@@ -296,8 +300,12 @@ pub(crate) fn add_child(
     let root = table.root_of(parent.addr())?;
     let create = || Ok(derive(&table.logger_or_child(parent.addr())?));
     let handle = children::add(root, parent.addr(), addition, create)?;
+
     // A concurrent close may have missed the child.
-    Table::now().find(root).inspect_err(|_| children::remove(handle))?;
+    if let Err(code) = Table::now().find(root) {
+        children::remove(handle);
+        return Err(code);
+    }
     Ok(std::ptr::without_provenance_mut(handle))
 }
 
@@ -315,10 +323,10 @@ pub(crate) fn is_open(logger: usize) -> bool {
 }
 
 pub(crate) fn free_child(handle: *const LoggerHandle) -> Result<(), Code> {
-    match children::is_child(handle.addr()) {
-        true => children::free(handle.addr()),
-        false => Err(Code::InvalidArgument),
+    if !children::is_child(handle.addr()) {
+        return Err(Code::InvalidArgument);
     }
+    children::free(handle.addr())
 }
 
 /// Runs `body` with the logger behind a handle. Every log call outside the fast path passes here.
@@ -372,13 +380,20 @@ fn look_up(handle: usize) -> Result<Logger, Code> {
     let _held = cancel::hold_off();
     let table = Table::now();
     let logger = table.logger_or_child(handle)?;
+
     // Freed children that are still in use must not evict each other.
     let is_freed = children::is_child(handle) && !children::exists(handle);
-    let is_open = |known: u64| match children::is_child(known as usize) {
-        true if is_freed => table.root_of(known as usize).is_ok(),
-        true => children::exists(known as usize),
-        false => table.0.contains_key(&(known as usize)),
+    let is_open = |known: u64| {
+        let known = known as usize;
+        if !children::is_child(known) {
+            table.0.contains_key(&known)
+        } else if is_freed {
+            table.root_of(known).is_ok()
+        } else {
+            children::exists(known)
+        }
     };
+
     drop(recent::remember(handle as u64, &logger, is_open));
     Ok(logger)
 }

@@ -60,6 +60,7 @@ pub unsafe extern "C" fn logdrive_get_health(
                 let message = terminate(&mut problem.message);
                 problems.push(Problem { kind: terminate(kind), message });
             }
+
             let stats = Stats::new(&health.stats);
             let mut stats_json = health.stats.to_json();
             let destination = Destination {
@@ -70,6 +71,7 @@ pub unsafe extern "C" fn logdrive_get_health(
                 problems: problems.as_ptr(),
                 problems_count: problems.len() as u64,
             };
+
             // SAFETY: promised by the caller; everything that `destination` points to outlives it.
             sanitizers::call_host(|| unsafe { callback(&raw const destination, user_data) });
         }

@@ -90,12 +90,15 @@ pub unsafe extern "C" fn logdrive_decide_level(
             level: threshold(wanted.recorder_severity)?,
             client_level: threshold(wanted.own_severity)?,
         };
+
         // SAFETY: promised by the caller.
         let Some(level) = (unsafe { level.as_mut() }) else { return stored.update(recorder) };
+
         // SAFETY: promised by the caller.
         let name = unsafe { arguments::bytes(level.name, level.name_length) }?;
         let logger = level.logger(name)?;
         let scope = variant(&SCOPES, level.scope)?;
+
         // SAFETY: the pointer is null, or `Host::call` has set it for the running callback.
         let rules = unsafe { wanted.rules.cast::<Rules<'_>>().as_ref() };
         if let (Some(rules), Scope::Logger) = (rules, scope)
@@ -103,6 +106,7 @@ pub unsafe extern "C" fn logdrive_decide_level(
         {
             rules.note_logger(name);
         }
+
         let none = Directives::default();
         let directives = rules.map_or(&none, |rules| rules.directives);
         let form = variant(&FORMS, stored.form)?;
@@ -117,6 +121,7 @@ impl RecorderForm {
         if self.form == 0 && self.needed_since_ns != 0 {
             previous = Form::Undecided(Some(Duration::from_nanos(self.needed_since_ns)));
         }
+
         let now = Duration::from_nanos(self.now_ns);
         match recorder.form(previous, self.is_enabled != 0, self.is_needed != 0, now) {
             Form::Undecided(since) => {
@@ -149,6 +154,7 @@ impl FrameworkLevel {
         let [.., off] = self.scale;
         let decision =
             level_rules::decide(&Framework { scale: self.scale, off, structure }, logger);
+
         self.own = decision.own;
         self.temporary = decision.temporary.unwrap_or(i32::MAX);
         self.level = decision.level.unwrap_or(decision.own);

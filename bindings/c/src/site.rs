@@ -140,7 +140,10 @@ pub unsafe extern "C" fn logdrive_register(descriptor: *const Descriptor) -> u64
         let _exempt = sanitizers::exempt();
         let register = |descriptor: &site::Descriptor<'_>, kinds: &[Kind]| {
             let is_flat = !kinds.iter().any(|kind| matches!(kind, Kind::Array | Kind::Map));
-            is_flat.then(|| descriptor.register(kinds)).flatten().ok_or(Code::InvalidArgument)
+            if !is_flat {
+                return Err(Code::InvalidArgument);
+            }
+            descriptor.register(kinds).ok_or(Code::InvalidArgument)
         };
         // SAFETY: promised by the caller.
         let id = signal_stack::with_room(|| unsafe { with_descriptor(descriptor, register) });
@@ -170,6 +173,7 @@ pub unsafe extern "C" fn logdrive_log_registered(
         {
             return Ok(());
         }
+
         backport::cold_path();
         log_routed(logger, severity, call, core_site::Envelope::default())
     })
@@ -202,6 +206,7 @@ unsafe fn call_of(id: u64, values: *const Raw) -> Option<(SiteId, RawValues)> {
 
 /// Looks up the logger, and logs a call with a registered descriptor through it. `call` holds the
 /// descriptor's ID and the values, or is `None` if either is invalid.
+// Not inlined, so that its callers' fast attempts stay small.
 #[inline(never)]
 pub(crate) fn log_routed(
     handle: *mut LoggerHandle,
@@ -216,6 +221,7 @@ pub(crate) fn log_routed(
     {
         return Ok(());
     }
+
     handles::log(handle, severity, move |logger, severity| {
         let (id, values) = call.ok_or(Code::InvalidArgument)?;
         let route = match envelope.time {
@@ -223,6 +229,7 @@ pub(crate) fn log_routed(
             None => AdapterApi::of(logger).route_site(severity, id),
         };
         let Some(route) = route else { return Ok(Ok(())) };
+
         let decimal_point = format::decimal_point(id.has_decimal_point());
         let envelope = core_site::Envelope { decimal_point, ..envelope };
         Ok(AdapterApi::of(logger).write_values(route, id, values, envelope))
@@ -277,6 +284,7 @@ unsafe fn open_envelope<'a>(envelope: *const Envelope) -> Result<core_site::Enve
     let given = unsafe { arguments::sized(envelope)? };
     // SAFETY: promised by the caller.
     let key = unsafe { arguments::bytes(given.key.cast(), given.key_length as usize)? };
+
     let is_hidden = given.flags & LOGDRIVE_IS_HIDDEN != 0;
     let time = match given.flags & !LOGDRIVE_IS_HIDDEN {
         0 if !is_hidden => None,
@@ -332,7 +340,9 @@ fn log_described(
     envelope: core_site::Envelope<'_>,
 ) -> Result<Result<(), Code>, Code> {
     let is_nested = |kind: &Kind| matches!(kind, Kind::Array | Kind::Map);
-    let mut buffer = None::<FieldsBuf>;
+
+    // Arrays and maps are encoded first, because the arguments borrow from their buffer.
+    let mut buffer: Option<FieldsBuf> = None;
     for (at, kind) in kinds.iter().enumerate().filter(|(_, kind)| is_nested(kind)) {
         // SAFETY: by the invariant of `values`, this one points to its members.
         unsafe {
@@ -341,16 +351,21 @@ fn log_described(
             members.write_nested("", *kind, buffer.get_or_insert_default())?;
         }
     }
+
     let mut nested = buffer.as_ref().map(FieldsBuf::fields).unwrap_or_default();
     with_scratch(kinds.len(), Argument::Null, |arguments| {
         for (at, (kind, word)) in kinds.iter().zip(values.words()).enumerate() {
-            arguments[at] = match is_nested(kind).then(|| nested.next()) {
-                None => kind.argument(word, || values.bytes(at)).ok_or(Code::InvalidArgument)?,
-                Some(Some((_, Value::Array(members)))) => Argument::Array(members),
-                Some(Some((_, Value::Map(members)))) => Argument::Map(members),
-                Some(_out_of_memory) => Argument::Null,
+            arguments[at] = if is_nested(kind) {
+                match nested.next() {
+                    Some((_, Value::Array(members))) => Argument::Array(members),
+                    Some((_, Value::Map(members))) => Argument::Map(members),
+                    _out_of_memory => Argument::Null,
+                }
+            } else {
+                kind.argument(word, || values.bytes(at)).ok_or(Code::InvalidArgument)?
             };
         }
+
         let decimal_point = format::decimal_point(descriptor.dialect == Dialect::Printf);
         let envelope = core_site::Envelope { decimal_point, ..envelope };
         Ok(AdapterApi::of(logger).log_described(severity, descriptor, arguments, envelope))
@@ -368,10 +383,12 @@ unsafe fn with_descriptor<T>(
 ) -> Result<T, Code> {
     // SAFETY: promised by the caller.
     let given = unsafe { arguments::sized(descriptor)? };
-    let (count, arguments) = (given.fields_count as usize, given.arguments_count as usize);
+    let count = given.fields_count as usize;
+    let arguments = given.arguments_count as usize;
     if count > LOGDRIVE_FIELDS_MAX || (given.fields.is_null() && count > 0) {
         return Err(Code::InvalidArgument);
     }
+
     let flags = match given.flags {
         0 => site::C_DOUBLES,
         LOGDRIVE_TYPED_LOCATION => site::C_DOUBLES | site::TYPED_LOCATION,
@@ -382,6 +399,7 @@ unsafe fn with_descriptor<T>(
     let format = unsafe { arguments::bytes(given.format, given.format_length as usize)? };
     // SAFETY: promised by the caller.
     let location = unsafe { attributes::location(given.location)? };
+
     with_scratch(count, "", |names| {
         with_scratch(count, Kind::Null, |kinds| {
             for at in 0..count {
@@ -413,9 +431,13 @@ fn dialect(number: i32) -> Result<Dialect, Code> {
 /// Calls `then` with a temporary slice of `count` copies of `fill`. The slice is on the stack
 /// unless `count` exceeds `VALUES_MAX`.
 fn with_scratch<E: Copy, T>(count: usize, fill: E, then: impl FnOnce(&mut [E]) -> T) -> T {
-    let (mut few, mut many) = ([fill; VALUES_MAX], Vec::new());
-    then(few.get_mut(..count).unwrap_or_else(|| {
+    let mut few = [fill; VALUES_MAX];
+    let mut many = Vec::new();
+    let scratch = if count <= VALUES_MAX {
+        &mut few[..count]
+    } else {
         many.resize(count, fill);
-        &mut many
-    }))
+        &mut many[..]
+    };
+    then(scratch)
 }

@@ -47,12 +47,14 @@ impl Calls {
         if 10_u64.pow(count.ilog10()) != count || IS_SILENT.load(Ordering::Relaxed) {
             return;
         }
+
         let _held = cancel::hold_off();
         let Self { before, after, .. } = self;
         let noun = if count == 1 { "record" } else { "records" };
         let mut buffer = [0; WARNING_BYTES_MAX];
         let mut rest = buffer.as_mut_slice();
         let _fits = writeln!(rest, "{before} {count} {noun} so far, {after}");
+
         let length = WARNING_BYTES_MAX - rest.len();
         let text = str::from_utf8(&buffer[..length]).unwrap_or_default();
         let _no_other_channel = stderr::write_within(text, Duration::ZERO);
@@ -80,6 +82,7 @@ pub(crate) fn check(handle: usize, outcome: Result<(), Code>, is_open: fn(usize)
     }
 }
 
+// Not inlined, because every slow call inlines `check`, and only child loggers need this.
 #[inline(never)]
 fn check_child(handle: usize) {
     signal_stack::with_room(|| {

@@ -113,6 +113,7 @@ pub unsafe extern "C" fn logdrive_log_statement(
         let mut registers = Registers { words, strings: [MaybeUninit::uninit(); PLACES] };
         // SAFETY: promised by the caller.
         unsafe { registers.measure_strings(statement.places) };
+
         let Statement { logger, severity, places, id } = *statement;
         if let Some(id) = SiteId::from_bits(id)
             && (!id.has_decimal_point() || format::has_default_decimal_point())
@@ -122,6 +123,7 @@ pub unsafe extern "C" fn logdrive_log_statement(
         {
             return Ok(());
         }
+
         log_slowly(statement, &registers)
     })
 }
@@ -146,6 +148,7 @@ impl Registers {
             let place =
                 (places >> (marks.trailing_zeros() + 1 - PLACE_BITS as u32)) as usize % PLACES;
             marks &= marks - 1;
+
             // SAFETY: promised by the caller.
             let text = unsafe {
                 match self.words[place].assume_init() as usize {

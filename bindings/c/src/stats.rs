@@ -90,12 +90,14 @@ pub unsafe extern "C" fn logdrive_get_stats(client: *mut ClientHandle, stats: *m
         if stats.is_null() {
             return Err(Code::InvalidArgument);
         }
+
         // SAFETY: not NULL; every version begins with the size.
         let size = unsafe { (&raw const (*stats).struct_size).read_unaligned() };
         let bytes = size as usize;
         if !(OLDEST_STATS_BYTES..=arguments::STRUCT_BYTES_MAX).contains(&bytes) {
             return Err(Code::InvalidArgument);
         }
+
         let snapshot = handles::client(client)?.stats();
         let known = Stats { struct_size: size, ..Stats::new(&snapshot) };
         let common = bytes.min(size_of::<Stats>());
@@ -150,10 +152,12 @@ pub unsafe extern "C" fn logdrive_get_stats_json(
         let mut snapshot = handles::client(client)?.stats();
         snapshot.panics += guard::caught();
         let json = snapshot.to_json();
+
         if !needed.is_null() {
             // SAFETY: promised by the caller.
             unsafe { arguments::store(needed, json.len() + 1)? };
         }
+
         // SAFETY: promised by the caller.
         let target = unsafe { TextBuffer::new(buffer, size) };
         if buffer.is_null() || size <= json.len() {

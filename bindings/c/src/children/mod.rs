@@ -118,15 +118,21 @@ impl Child {
 
     /// Changes the state, unless another thread has changed it, and returns whether it did.
     fn change(&self, from: State, to: State) -> bool {
-        let (before, after) = (self.handle | from as usize, self.handle | to as usize);
+        let before = self.handle | from as usize;
+        let after = self.handle | to as usize;
+
         // Relaxed: the counters are only limits. This one grows first, so that it cannot underflow.
         if let Some(counter) = to.counter() {
             counter.fetch_add(self.bytes(), Ordering::Relaxed);
         }
+
         let word = &slot(self.handle).word;
         // AcqRel: orders the additions before the subtractions of later changes.
         let result = word.compare_exchange(before, after, Ordering::AcqRel, Ordering::Relaxed);
-        if let Some(counter) = if result.is_ok() { from } else { to }.counter() {
+
+        // A failed change takes the addition back.
+        let left = if result.is_ok() { from } else { to };
+        if let Some(counter) = left.counter() {
             // Relaxed: as above.
             counter.fetch_sub(self.bytes(), Ordering::Relaxed);
         }
@@ -145,6 +151,7 @@ impl Child {
         if from == State::Leaving || !self.change(from, State::Leaving) {
             return false;
         }
+
         let slot = slot(self.handle);
         slot.child.swap(None);
         // Release: pairs with `add`.
@@ -173,7 +180,10 @@ fn slot(handle: usize) -> &'static Slot {
 fn state(handle: usize) -> Option<State> {
     // Relaxed: `Child::change` checks it again.
     let word = slot(handle).word.load(Ordering::Relaxed);
-    State::ALL.get(word & STATE_BITS).copied().filter(|_| word & !STATE_BITS == handle)
+    if word & !STATE_BITS != handle {
+        return None;
+    }
+    State::ALL.get(word & STATE_BITS).copied()
 }
 
 /// Whether a handle has the form of a child logger's.
@@ -197,10 +207,11 @@ pub(crate) fn note_use(handle: usize) -> bool {
         Some(State::Leaving) | None => false,
         Some(from @ (State::New | State::Retired)) => {
             let Ok(child) = get(handle) else { return false };
-            match from {
-                State::New => child.change(from, State::Used),
-                _ => child.pin(from, PINNED_BYTES_MAX),
-            };
+            if from == State::New {
+                child.change(from, State::Used);
+            } else {
+                child.pin(from, PINNED_BYTES_MAX);
+            }
             true
         }
     }
@@ -234,17 +245,20 @@ pub(crate) fn add(
     if inherited.is_some() {
         note_use(parent);
     }
+
     let has_only_names =
         parent == root || inherited.as_ref().is_some_and(|it| it.shared_as.is_some());
     let (name, added_bytes) = match addition {
         Addition::Name(name) => (Some(name).filter(|_| has_only_names), name.len() + 1),
         Addition::Fields { bytes } => (None, bytes),
     };
+
     if let Some(child) = name.and_then(|name| names::find(parent, name)) {
         // Relaxed: a counter that publishes nothing.
         child.owners.fetch_add(1, Ordering::Relaxed);
         return Ok(child.handle);
     }
+
     let logger = derive()?;
     let handle = claim_slot(root).ok_or(Code::Io)?;
     let inherited_bytes = inherited.map_or(0, |it| it.context_bytes);
@@ -256,6 +270,7 @@ pub(crate) fn add(
         shared_as: name.filter(|it| it.len() <= CONTEXT_BYTES_MAX).map(|it| (parent, it.into())),
         owners: AtomicUsize::new(1),
     });
+
     slot(handle).child.swap(Some(Arc::clone(&child)));
     names::offer(&child);
     Ok(handle)
@@ -268,11 +283,13 @@ fn claim_slot(root: usize) -> Option<usize> {
         // Relaxed: only uniqueness matters.
         let serial = NEXT_SERIAL.fetch_add(1, Ordering::Relaxed);
         let handle = MARK | (serial % SERIALS) << SERIAL_SHIFT | root & (LEVEL_BITS | STREAM_BITS);
+
         let slot = slot(handle);
         evict_freed(slot, State::Retired);
         if step >= SLOTS.len() {
             evict_freed(slot, State::Pinned);
         }
+
         // Acquire: pairs with `Child::evict`, which has emptied the slot.
         if slot.word.compare_exchange(0, handle, Ordering::Acquire, Ordering::Relaxed).is_ok() {
             return Some(handle);
@@ -302,10 +319,14 @@ pub(crate) fn free(handle: usize) -> Result<(), Code> {
     // Relaxed: a counter that publishes nothing.
     let owners = child.owners.fetch_update(Ordering::Relaxed, Ordering::Relaxed, one_less);
     owners.or(Err(Code::Closed))?;
+
     // Only pinned children have several owners. A concurrent use can only make a new one used.
-    if !child.pin(State::New, PRECAUTION_BYTES_MAX) && !child.change(State::New, State::Retired) {
+    let was_new =
+        child.pin(State::New, PRECAUTION_BYTES_MAX) || child.change(State::New, State::Retired);
+    if !was_new {
         child.change(State::Used, State::Retired);
     }
+
     evict_oldest();
     Ok(())
 }
