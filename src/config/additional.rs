@@ -3,32 +3,7 @@
 //! Each destination has a `Config` of its own. It inherits how records are encoded and spooled,
 //! but nothing about connections, so that credentials never reach another server.
 //!
-//! `NAME` consists of a-z, 0-9 and `-`. An empty URL removes the destination, and `memory://` as
-//! the main URL replaces them all. `ship` and `doctor` take these options as arguments, but not
-//! from the environment. The sidecar assigns each source to one destination instead.
-//!
-//! | Option | In an additional destination |
-//! |---|---|
-//! | `level` | One severity; the client's level and its changes apply unless it is set |
-//! | `redact` | Adds to the client's list |
-//! | `format`, `attributes`, `time_zone`, `codec`, `linger` | Inherited unless set |
-//! | Other options for batches and the spool | Inherited unless set |
-//! | `file.mode` | Inherited by a file, unless set |
-//! | The topic, `layout`, `rotate.*`, `spool.order`, `adoption.former_hosts` | Never inherited |
-//! | Options for protocols, connections and credentials | Never inherited |
-//! | `name`, `ring.*`, `record.*`, `recorder`, `template`, `console` | The client's; not settable |
-//! | `poll.wake`, `spool.sigbus_guard` | The client's; not settable |
-//! | Options for exit, warnings and live control | The client's; not settable |
-//!
-//! A destination's own level may be more verbose than the client's, of whose rules only `off` then
-//! applies. A record that is formatted or truncated in the call may be redacted for all
-//! destinations. Further streams keep their topics everywhere.
-//!
-//! If one destination has a typed format, adapters capture types, locations and trace IDs for all,
-//! and text formats show them as attributes.
-//!
-//! Flush and close wait for all destinations, and add up their losses. Warnings begin with
-//! `destination NAME:` or `destination main:`, and the events of all go to one callback.
+//! The rule for each option is in `docs/sdk-reference.md`.
 
 use crate::config::URL;
 use crate::config::error::{ConfigError, excerpt};

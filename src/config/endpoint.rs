@@ -3,19 +3,7 @@
 //! A path that is a valid topic name is the topic, as for every other output. Any other path is
 //! the server's endpoint.
 //!
-//! Each form of URL leads to this request:
-//!
-//! | URL | Request |
-//! |---|---|
-//! | `http://h/logs` | JSON lines to `/logs`; other topics to their own paths |
-//! | `http://h/a/b`, `http://h/` | JSON lines of all topics to that path |
-//! | `http://h/v1/logs`, `.../otlp/v1/logs`, `.../opentelemetry/v1/logs` | OTLP to that path |
-//! | `otlp://h/a/b` | OTLP to `/a/b/v1/logs`, port 4318 |
-//! | `otlp+https://h/a` | OTLP to `/a/v1/logs`, port 443 |
-//! | `elasticsearch://h/a/shop` | Index `shop` through `/a/_bulk`, port 9200 |
-//! | `elasticsearch+https://h/shop` | Index `shop`, port 443 |
-//!
-//! `+http` works like `+https`, on port 80. `http.path` sets the path exactly.
+//! The forms of URL are listed in `docs/stores.md` and `docs/sdk-reference.md`.
 
 use crate::config::percent::decode;
 use crate::outputs::api::{OTLP_PATH, Paths};

@@ -2,9 +2,6 @@
 //! others with the same prefix.
 //!
 //! Invariant: a mistyped logdrive variable is never mistaken for an unrelated one.
-//!
-//! An unknown variable causes a warning. If it resembles a TLS, SASL or redaction option, the
-//! client does not open.
 
 use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::OsStrExt;

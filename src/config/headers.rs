@@ -2,10 +2,6 @@
 //!
 //! Neither `Debug` nor an error shows a value.
 //!
-//! `http.headers=Name:value,Name:value` adds or replaces headers, except the [`RESERVED`] ones. A
-//! value may end in `${file:PATH}` or `${env:NAME}`. That part is one line, which is reloaded, and
-//! removed from a server's error messages.
-//!
 //! The name of a header decides how it is treated. A [credential](is_credential) needs TLS or
 //! `sasl.insecure_cleartext=true`. A header that [selects a tenant](selects_tenant) is read only
 //! once, so that a reload cannot redirect spooled records.

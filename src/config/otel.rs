@@ -4,20 +4,7 @@
 //! They may be meant for another SDK in the process. So they are interpreted only once the
 //! destination is known, and the exporter's variables apply only to the exporter's endpoint.
 //!
-//! Any logdrive option overrides these. `OTEL_EXPORTER_OTLP_LOGS_*` overrides the general variable.
-//!
-//! * `OTEL_EXPORTER_OTLP_ENDPOINT`: The destination if there is no URL, or the URL is `otlp://`.
-//! * `..._PROTOCOL`: `grpc` is an error for that destination; requests are always `http/protobuf`.
-//! * `..._HEADERS`: `http.headers`, also without TLS.
-//! * `..._CERTIFICATE`, `..._CLIENT_CERTIFICATE`, `..._CLIENT_KEY`: The `tls.*` files.
-//! * `..._TIMEOUT`, `..._COMPRESSION`: `acknowledgement.deadline`, `codec`.
-//! * `OTEL_SERVICE_NAME`: `service.name`, unless an OTLP URL has a topic.
-//! * `OTEL_RESOURCE_ATTRIBUTES`: Added to `attributes`; those beyond its limits are skipped with a
-//!   warning.
-//!
-//! Exporter variables apply only if the destination's scheme, host, port and path equal the
-//! endpoint's, without `standby` or `discovery`. The last two variables apply to OTLP and
-//! `format=otel`.
+//! The effect of each variable is in `docs/sdk-reference.md`.
 
 use std::time::Duration;
 

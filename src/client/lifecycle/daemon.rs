@@ -2,11 +2,6 @@
 //!
 //! The parent of a daemon leaves by `_exit`. Its last records would wait for recovery, and a child
 //! that drops its privileges cannot read them at all. So they are flushed before the fork.
-//!
-//! A process that ends without a crash signal within half a second of such a fork gets no crash
-//! report. If the child has no writable directory, its rings do not survive a crash, and only
-//! `flush_on_signal` saves its last lines. If its new user may not write to `ring.dir`, it uses
-//! that user's default directory.
 
 use std::panic::catch_unwind;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};

@@ -4,9 +4,6 @@
 //!
 //! With `flush_on_signal`, the records of the application's handler wait too. For that, all calls
 //! take the slow path until the handler has returned, or is found to have left with `siglongjmp`.
-//!
-//! With `flush_on_signal`, the flush covers SIGTERM, SIGINT, SIGSEGV, SIGBUS, SIGABRT, SIGILL and
-//! SIGFPE. In Java, the JVM keeps handling the signals that it uses for faults.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;

@@ -1,21 +1,10 @@
 //! The logging frameworks that filter calls before a client sees them.
 //!
-//! A temporary level has an effect only if they pass the calls on. So each adapter registers its
-//! framework, applies the level to it, and says whether that has worked.
+//! A *temporary level*, which is one set by `logdrive level`, has an effect only if they pass the
+//! calls on. So each adapter registers its framework, applies the level to it, and says whether
+//! that has worked.
 //!
-//! A *temporary level*, which is one set by `logdrive level`, also lowers the descendants of a
-//! logger that have their own levels. A logger that the application has turned off changes only if
-//! a rule has its exact name, and never in spdlog and Quill.
-//!
-//! A temporary level sets the framework's own level of the loggers that it names, so their other
-//! outputs get more or fewer records too. If the application sets a different level meanwhile, that
-//! level wins and stays after the change has ended. One exception applies outside Python's
-//! `logging`: a temporary level that is stricter keeps filtering logdrive's outputs until it ends.
-//!
-//! Direct Python and Java clients use the attribute `logger` for rules. While a rule enables a
-//! severity, all statements of that severity evaluate their arguments. A forked child that logs
-//! only through a C++ or Rust framework follows from its first record. In Java, reloading the
-//! framework's configuration ends a change.
+//! The rules for users are in `docs/control.md` and `docs/sdk-reference.md`.
 
 use std::panic::RefUnwindSafe;
 use std::sync::atomic::{AtomicBool, Ordering};

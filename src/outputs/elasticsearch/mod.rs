@@ -3,8 +3,6 @@
 //! Each document's ID is its record's instance and number, so a resent batch conflicts with its own
 //! documents instead of duplicating them. That only works within one index, so a daily index is
 //! named after the record's timestamp, not the time of sending.
-//!
-//! The index name is lower-cased. A `timeout` in the URL's `http.query` replaces [`SHARD_TIMEOUT`].
 
 mod response;
 

@@ -3,34 +3,7 @@
 //! A formatter may have a header and a footer. They are not records, so that no other destination
 //! gets them. Its lines also decide the form of logdrive's own notices.
 //!
-//! A line depends on what the adapter has:
-//!
-//! | The adapter has | Without `layout` | With `layout` or a JSON format |
-//! |---|---|---|
-//! | No formatter | The default line | The layout's line or the JSON object |
-//! | A formatter or encoder | Exactly its line | Its output becomes the message |
-//! | A spdlog or Quill pattern | Exactly its line | The pattern is ignored |
-//!
-//! Any formatter that the application sets counts, also `%(message)s`, and loguru always has one.
-//! The default patterns of spdlog and Quill do not count.
-//!
-//! A Java formatter's header and footer are written when its appender starts and stops. They are
-//! also written around each rotation, with the text that the formatter gave at its start. As in
-//! their own appenders, Logback and java.util.logging repeat the header in an existing file, and
-//! Log4j does not. A FIFO or device gets neither, with a warning.
-//!
-//! logdrive also writes notices of its own, such as a level change or a loss report. Their form
-//! follows the file, so that its readers can parse them:
-//!
-//! | The file or stream has | A notice is |
-//! |---|---|
-//! | A JSON line before the notice | A JSON object |
-//! | No line yet, but a formatter | A JSON object |
-//! | A formatter with a header or footer, as for a JSON array or CSV | A warning, and no line |
-//! | A formatter whose records do not end in a newline | A warning, and no line |
-//! | Anything else | A line in the layout, or the default line |
-//!
-//! Only `redact` and truncation change a formatter's line, and JSON stays valid in both.
+//! The rules for users are in `docs/sdk-reference.md`.
 
 use std::fs::File;
 use std::io::{self, Write};

@@ -1,8 +1,7 @@
 //! Follows a log file that another program, such as logrotate, has moved away.
 //!
-//! Both `nocreate` and `create` work: if the log was just moved away, a write waits up to
-//! [`REPLACEMENT_TIMEOUT`] for logrotate to create the new one. Once a process has logged, it
-//! closes a deleted log within seconds, even if it stays idle.
+//! If the log was just moved away, a write waits up to [`REPLACEMENT_TIMEOUT`] for that program to
+//! create the new one.
 
 use std::collections::VecDeque;
 use std::fs;

@@ -14,9 +14,7 @@
 //! The redo log, and not the spool, holds the write in progress, because any writer must be able to
 //! complete a torn line before it appends or rotates. The last batch of a killed process is
 //! repeated if the redo log is deleted, or if [`RECEIPTS_MAX`] other processes write to the file
-//! before its spool is recovered. A redo log stays, without any lines, if a killed run is never
-//! recovered or an earlier release has written to it. It can be deleted while no process uses the
-//! log.
+//! before its spool is recovered.
 //!
 //! # Layout
 //!

@@ -1,45 +1,10 @@
 //! Writes lines to a standard stream, a FIFO or a device.
 //!
-//! When the reader closes a pipe, the remaining records count as `rejected`, and no other run
-//! prints them. For a socket or a named pipe, they stay in the spool.
+//! A standard stream is written through a descriptor of the client's own, so the application's
+//! later redirections do not move its lines. On a pipe, a line that fits in one atomic write is
+//! never torn or mixed with other output.
 //!
-//! On a pipe, lines of up to 4 KiB are never torn or mixed with other output. A kill or a close
-//! timeout can tear a line that exceeds 64 KiB, or a shorter one on a socket or a pipe that others
-//! write to. The next run then repeats the line directly after the fragment. A write that blocks on
-//! such a stream delays closing by up to 1.5 s.
-//!
-//! # Redirection
-//!
-//! The client keeps its own descriptor of the stream that it found when it opened, even if the
-//! application later redirects or closes the original. A pipe therefore stays open until the client
-//! closes. If the stream is a regular file, closing the client releases the process's POSIX locks
-//! on it.
-//!
-//! If the stream was already closed at opening, records wait in the spool, and commands exit
-//! with 2. This does not happen in a Rust application, whose runtime replaces a closed stream with
-//! `/dev/null`.
-//!
-//! A forked child uses the stream that it has at its first record. It does not hold a pipe open:
-//! while it has redirected or closed that pipe, its records wait in the spool.
-//!
-//! # Recovery
-//!
-//! If a process dies before it has printed its records, the next process with the same `name`
-//! prints them, provided that its stream is of the same kind:
-//!
-//! | The records were meant for | They are printed by a process whose stream is |
-//! |---|---|
-//! | A pipe or socket, as in a container | Any pipe or socket |
-//! | A terminal | Any terminal |
-//! | A redirected file | The same file |
-//!
-//! `logdrive ship` is stricter, and so is a forked child that has redirected its stream. They print
-//! only records that were meant for the very same stream, and their own records go to no other.
-//!
-//! Records that no process prints stay in the spool. The next run warns of them, the `slots_left`
-//! statistic counts their spools, and `logdrive drain --name NAME` prints them. With `drop_oldest`,
-//! a starting client may evict them. `ship` evicts nothing: after `ship --to stdout:// | head`,
-//! which exits with 1, drain the rest.
+//! The rules for closed streams, long lines, forks and recovery are in `docs/sdk-reference.md`.
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, ErrorKind, Write};

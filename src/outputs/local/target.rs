@@ -1,20 +1,6 @@
 //! The place that a local output writes to, and the checks of a path.
 //!
-//! A relative path is resolved when the URL is set. A path that can never work, such as a
-//! directory, fails the opening. A path that leads to a device or FIFO is written like a standard
-//! stream, but adapters wait for a slow one as for any file. A path that leads to `/dev/stdout` or
-//! `/dev/stderr` when the client opens means `stdout://` or `stderr://`.
-//!
-//! * The client opens an existing file when it starts, and creates a missing one for its first
-//!   record. Root creates it at once, so that it can drop its privileges afterwards.
-//! * A file or directory that root creates gets the owner of the directory above it.
-//! * A new file gets `file.mode`, or else its predecessor's mode. Users who share a file need a
-//!   common group and `file.mode=660`.
-//! * The redo log and rotated files get the log's owner and mode, as far as the writer may set
-//!   them.
-//!
-//! If the next run's path differs only in numbers from a killed run's, such as a date or a process
-//! ID, the recovered lines go to the killed run's file.
+//! The rules for paths, owners and modes are in `docs/sdk-reference.md`.
 
 use std::os::fd::RawFd;
 use std::path::{Path, PathBuf};

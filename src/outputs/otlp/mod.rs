@@ -1,19 +1,6 @@
 //! The OTLP/HTTP output, in protobuf.
 //!
-//! Aliases apply as for `format=otel`, a duplicate key gets a `_2` suffix, and invalid UTF-8
-//! becomes U+FFFD. The fields have these sources:
-//!
-//! * Resource: The `attributes` option, `host.name`, `process.pid`, and `service.name`, which
-//!   defaults to the topic. A record's own value replaces these three.
-//! * `service.instance.id`: The `attributes` option or the record; otherwise see `instance`.
-//! * Resource of a container log: Also its pod attributes, repeated as `k8s.namespace.name`,
-//!   `k8s.pod.name`, `k8s.pod.uid`, `k8s.container.name`, `k8s.node.name`, `container.id`, and the
-//!   workload's name, such as `k8s.deployment.name`.
-//! * Scope: `logger` or `target`; otherwise `logdrive`.
-//! * Trace and span id: `trace_id` and `span_id`, as bytes or hexadecimal. An invalid id stays an
-//!   attribute.
-//! * Flags: `trace_flags`, if the record has a trace id.
-//! * `log.record.uid`: Generated, unless the record has one.
+//! The source of each field is listed in `docs/sdk-reference.md`.
 
 mod attributes;
 mod instance;

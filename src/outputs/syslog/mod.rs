@@ -6,11 +6,7 @@
 //! (*confirmed*) when the server closes its half too. If a connection ends in any other way, all
 //! its batches are sent again.
 //!
-//! Attributes and the key become structured data, with `_` for invalid characters in names. Names
-//! are cut to 32 characters and numbered if they collide. Invalid UTF-8 in values becomes U+FFFD.
-//! TRACE and DEBUG map to severity 7, INFO to 6, WARN to 4, ERROR to 3 and FATAL to 2.
-//!
-//! A sidecar that relays syslog keeps each message's header fields and structured data.
+//! The mapping of a record to a message is in `docs/sdk-reference.md`.
 
 mod header;
 mod message;

@@ -1,7 +1,6 @@
 //! Decides which servers are reached through a proxy.
 //!
-//! Exceptions have the syntax of `NO_PROXY`: `*`, a name with all its subdomains, an address or a
-//! CIDR range. A name or an address may have a port. Names are not resolved for the comparison.
+//! Exceptions have the syntax of `NO_PROXY`, which is in `docs/sdk-reference.md`.
 
 use std::net::IpAddr;
 

@@ -1,5 +1,6 @@
 //! Finds what earlier runs of a client have left that adoption cannot put right: backlogs that no
-//! destination adopts, and rings that are gone.
+//! destination and no running process will adopt, and rings that were lost before they were closed
+//! or recovered. A process warns of each once, and forked processes share their warnings.
 //!
 //! It runs while the pipeline starts, so that the shortest run warns too, and before adoption
 //! removes the evidence. Apart from [`at_open`], it only reads files, and takes no locks.

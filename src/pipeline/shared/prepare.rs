@@ -11,12 +11,7 @@
 //!
 //! Invariant: a client's arena and spool never exceed the limits computed here.
 //!
-//! The default limits keep a user's processes within three quarters of the tmpfs, and within an
-//! eighth of the cgroup's memory limit. In a tmpfs of 64 MiB, the first process may have 6 MiB of
-//! rings. With more than sixteen processes, one that finds less than a quarter of the tmpfs free
-//! uses private memory. On disk, the default quota is at most three quarters of the space available
-//! at startup, counting the existing backlog as available. If the volume is already full, its size
-//! is used instead. With several destinations, automatic quotas shrink so that all fit.
+//! The resulting defaults are in `docs/deployment.md` and `docs/sdk-reference.md`.
 
 use std::path::Path;
 use std::sync::Arc;

@@ -10,19 +10,7 @@
 //! A formatter can print a field in any form, so adapters mask listed fields before it runs. They
 //! ask [`Names::contains`] which those are.
 //!
-//! Redaction has these limits:
-//!
-//! * The rings hold raw values. They are files that only the owner can read, and may also appear in
-//!   core dumps.
-//! * Positional arguments, record keys, the `attributes` option and prose such as `password: x` are
-//!   not redacted. An unquoted value ends at whitespace or `&`, or inside brackets at a comma.
-//!   It includes the word after `Bearer` or `Basic`.
-//! * The `template` attribute keeps a value whose name is an argument, as in `%s=x`.
-//! * A redacted attribute's value is not found in a message if it is escaped or nested there, or if
-//!   an inner scope or child logger has replaced that attribute.
-//! * Recovery applies both the crashed process's list and that of the recovering one.
-//! * Batches that are already in a spool, or that a relay forwards, are not changed.
-
+//! The limits are in `docs/sdk.md` and `docs/sdk-reference.md`.
 mod arguments;
 mod echoes;
 mod fields;

@@ -1,12 +1,9 @@
 //! Shrinks an oversized record by shortening its longest values. JSON in a value stays valid.
 //!
-//! Framework adapters truncate a record above `record.bytes_max`. Direct calls refuse it, unless
-//! `record.truncate=true` is set. Truncation shortens the longest values, marks each cut with
-//! `...[truncated]...`, and adds the attribute `truncated=true`. A shortened value keeps its start
-//! and its end. If `redact` is set and the record exceeds 4 MiB, it keeps only its start.
+//! All values are cut to the same length: the largest at which the record fits, but at least
+//! [`VALUE_BYTES_MIN`]. Each cut gets a [`MARKER`], and the record gets the [`FLAG`].
 //!
-//! JSON stays valid: its longest strings are cut first, and then its last members are left out. If
-//! all destinations write a formatter's line, only that line counts towards the limit.
+//! The rules for users are in `docs/sdk-reference.md`.
 
 mod json;
 

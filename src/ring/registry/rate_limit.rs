@@ -4,16 +4,8 @@
 //! second: it resets the counters whose period is over, and logs the summaries of suppressed calls
 //! that are due. Most suppressed calls of a registered site reach only its suppression counter.
 //!
-//! Each severity is counted separately, and FATAL is never limited. Records without a site, such as
-//! those of Python's direct client, are limited only by a rule for their logger or by the command.
-//! Up to [`BUCKETS`] sites can be active at a time.
-//!
-//! A suppressed call is not a loss for a flush. A summary record reports each site's count, at the
-//! site's own severity and with the attributes `suppressed` and `site`. A summary is written once
-//! [`SUMMARY_CALLS_MIN`] calls have been suppressed, but at most once per interval. The interval is
-//! [`SUMMARY_INTERVAL_MIN`] windows, or the rate's period if that is longer. A smaller count is
-//! reported after [`WAITED_INTERVALS_MAX`] intervals, or when the client closes. A crash loses the
-//! counts since the last summary.
+//! Each site and severity takes one of [`BUCKETS`] while it is active. The rules for users are in
+//! `docs/sdk-reference.md`.
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicU8, AtomicU16, AtomicU64, Ordering};

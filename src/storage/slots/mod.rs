@@ -13,10 +13,14 @@
 //! The ring directory and the spool directory are the same unless `spool.dir` is set. `@slots`
 //! hides them from the first release, which takes over every slot directly under `<name>`.
 //!
-//! A slot is an *orphan* when its lock is free and its owner has exited; no timeout is
-//! involved. The next process with the same name *adopts* it: it delivers the records and removes
-//! the slot. Without a name, it must be the same [`Program`]. Only files with known names are ever
-//! removed.
+//! A slot's owner holds a POSIX record lock, which ends with the process and is not inherited by
+//! children. That lock does not exclude a second copy of the library in the same process, so the
+//! slot also records its owner's identity. A slot is created under a temporary name and is never
+//! visible unlocked.
+//!
+//! A slot is an *orphan* when its lock is free and its owner has exited; no timeout is involved.
+//! The next process with the same name *adopts* it: it delivers the records and removes the slot.
+//! Without a name, it must be the same [`Program`].
 //!
 //! A slot belongs to one user, and only that user's processes adopt it. A process that changes
 //! users finishes its slots through the files that it has open, and leaves their removal to the

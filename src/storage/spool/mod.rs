@@ -54,53 +54,22 @@
 //! * The directory is private (0700), and its slot's lock is held.
 //! * Files are mapped only on file systems where allocated blocks stay allocated (`store`).
 //! * Truncation of a mapped file is caught and counted as damage (`sys::memory::guard`).
-//! * If the disk refuses new files, the spool continues in memory (`writer`, `relocate`).
+//! * If the disk refuses new files, the spool continues in memory (`writer`, `relocate`). The disk
+//!   is retried with a backoff, and counters in the arena tell recovery which records were lost
+//!   with the memory.
+//!
+//! What users see of each storage failure is in `docs/guarantees.md` and `docs/sdk-reference.md`.
 //!
 //! # Segments
 //!
 //! A group is never split across commits, because its source positions cover all of it. Segments
-//! are released in order once all their batches are resolved: the ledger is written first, then a
-//! few files are kept for reuse. Segments start at [`FIRST_SEGMENT_BYTES`] and grow with recent
-//! traffic and the backlog, up to `spool.segment_bytes`. An idle spool removes its spare files.
+//! are released in order, and a few of their files are kept for reuse. Segments start at
+//! [`FIRST_SEGMENT_BYTES`] and grow with recent traffic and the backlog, up to
+//! `spool.segment_bytes`. An idle spool removes its spare files.
 //!
 //! The reader indexes unresolved frames by *queue*. The sender names records by number, not by file
 //! position, so frames can move at any time. Compaction relies on that. The quota counts allocated
 //! blocks, so it holds across restarts.
-//!
-//! # Storage failures
-//!
-//! * In memory mode the disk is retried with a backoff. Counters in the arena tell recovery
-//!   which records were lost with the memory.
-//! * A failed fsync is never retried in place, since the kernel may have marked the pages clean.
-//! * The SIGBUS handler maps a zero page. Checksums then determine which batches are intact.
-//!
-//! Each failure has a behaviour, and a statistic that shows it:
-//!
-//! | Failure | Behaviour | Statistic |
-//! |---|---|---|
-//! | Unusable path or permissions | Opening the client fails. | |
-//! | Disk full, read-only or failing | Delivery continues from memory. | `spool_memory_mode` |
-//! | Disk hangs | The rings fill. | `refused` |
-//! | fsync fails | The segment is copied to a new file. | `spool_segments_rehomed` |
-//! | Spool corrupt or truncated | Intact batches are delivered. | `damaged`, `spool_damages` |
-//! | Directory or current segment removed | Open files are recreated. | `spool_memory_entries` |
-//! | Arena truncated | It is replaced. | `arena_is_lost` |
-//! | Shared memory fills up | The rings stop growing, so bursts are refused sooner. | `refused` |
-//! | No shared memory | Rings use private memory, and a crash loses them. | `arena_is_private` |
-//!
-//! Memory holds up to `spool.memory_bytes_max` until the disk recovers. Exiting or crashing loses
-//! those batches (`lost_at_close`). If the disk hangs, closing abandons each stuck thread 10 s
-//! after its deadline. Corrupt data is reported and quarantined. Removed files are recreated within
-//! about 2 s, or at close, and a crash before that loses them.
-//!
-//! With a truncated arena, its records and its counts of refused calls are lost. Only records that
-//! the statistics already included count as `damaged`. The client closes after 64 replacements.
-//!
-//! Recovery works on a full disk, unless that disk is btrfs, which needs free space even to
-//! overwrite, or tmpfs is full too. In those cases it waits for space, and on a read-only disk for
-//! write access.
-//!
-//! With `spool.sync=none`, a power failure can also lose older records that were just compacted.
 
 use std::collections::VecDeque;
 use std::path::Path;

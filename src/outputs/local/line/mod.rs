@@ -6,21 +6,7 @@
 //! The batcher formats the lines of a layout or an adapter, and they are only copied here. The
 //! default line, and a layout on a terminal or in a relay, are made from the stored attributes.
 //!
-//! In the default line and in JSON, control characters, Unicode line separators and bidirectional
-//! overrides are escaped. On a terminal the severity has a colour, unless `NO_COLOR` is set or
-//! `TERM` is `dumb`. Lines do not show their topic.
-//!
-//! In a layout, a value that a record lacks is empty. `{logger}` is the attribute `logger` or
-//! `target`, `{file}` has no directory, and `{pid}` is `-` in a record that another process has
-//! logged. Recovered lines keep the killed run's layout.
-//!
-//! If the layout has an unknown placeholder or an unmatched brace, the client does not open, and
-//! the error names the mistake. A layout without any placeholder, or in the syntax of Python,
-//! Logback, Log4j, spdlog or loguru, is ignored. The default line is then used, and a warning
-//! suggests the corrected option.
-//!
-//! The time zone is loaded when the client opens. `local` follows `TZ`, and in Java the JVM's
-//! default zone. If the system's database lacks the JVM's zone, its current offset applies.
+//! The rules for users are in `docs/sdk-reference.md`.
 
 mod default_line;
 pub(crate) mod foreign_layout;

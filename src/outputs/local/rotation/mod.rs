@@ -3,31 +3,7 @@
 //! The principal type is [`Rotation`]. `schedule` says when a file is due, `names` and `pattern`
 //! name it, `archive` rotates and deletes, and `copy` compresses.
 //!
-//! If the clocks skip the time in `rotate.at`, the interval begins when they change. If they repeat
-//! it, only its first occurrence counts.
-//!
-//! A line that is logged just before midnight still goes to that day's file, if it is written
-//! within a minute and the file has not been rotated yet. Later lines, such as those recovered
-//! after a crash, go to the current file.
-//!
-//! A pattern is absolute, or relative to the log's directory. It shows the start of the file's
-//! interval in `time_zone`, or without an interval the time of its last line. A final `.gz` turns
-//! on compression. In a URL, the `%` signs need no escaping.
-//!
-//! The index counts from 0 among files of the same date, and files are never renumbered.
-//! Compression keeps a file's modification time. If a rotation fails, the client appends to the
-//! current file and tries again later.
-//!
-//! Missing directories are created, and those with a date are removed once they are empty. If the
-//! pattern leads to another file system, the file is copied there in the background, and ends in
-//! `.moving` until then. The next writer continues an interrupted move or compression. An existing
-//! file is never overwritten.
-//!
-//! Retention and compression apply only to names that the URL itself produces: those of its
-//! pattern, or else of its `rotate.name`, with any interval. A name in `.gz` counts only with
-//! compression. The archives of other programs therefore stay, and so do those from before a change
-//! of these options. A hidden link reserves a pattern for one log. A second log with the same
-//! pattern gets a warning, and uses the default names.
+//! The rules for users are in `docs/sdk-reference.md`.
 
 pub(super) mod archive;
 mod copy;

@@ -1,8 +1,7 @@
 //! Discovery from DNS SRV records (RFC 2782).
 //!
-//! For each name, the records with the lowest priority number that has a reachable target are used.
-//! Weights are ignored, since the load balancer measures each server. The targets are resolved like
-//! any other host.
+//! Priorities are followed, but weights are ignored, since the load balancer measures each server.
+//! The targets are resolved like any other host.
 //!
 //! The C library has no safe interface for SRV records, so `rsdns` queries the name servers in
 //! `/etc/resolv.conf`, following its search rules. The file is reread each time.

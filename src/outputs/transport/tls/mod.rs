@@ -1,8 +1,9 @@
 //! TLS for a [`Socket`](crate::outputs::transport::Socket), using rustls.
 //!
 //! `material` reads the certificate and key files, and `config` turns them into a [`Connector`] or
-//! [`Acceptor`]. `session` encrypts one connection, with the algorithms of `provider`. Without the
-//! `tls` feature, `absent` provides the same types, which cannot be constructed.
+//! [`Acceptor`]. `session` encrypts one connection, with the algorithms of `provider`, and
+//! `verifier` has the rules for a server's certificate. Without the `tls` feature, `absent`
+//! provides the same types, which cannot be constructed.
 //!
 //! Invariants:
 //!
@@ -11,12 +12,7 @@
 //! * A stream that ends without `close_notify` is an error.
 //! * Dropping a session writes nothing, so a forked child cannot end its parent's connections.
 //!
-//! `verifier` has the rules for a server's certificate.
-//!
-//! logdrive supports TLS 1.2 and 1.3 with AES-GCM or ChaCha20-Poly1305, and key exchange over the
-//! post-quantum hybrid X25519MLKEM768 or over X25519, P-256 or P-384. Keys are RSA (2,048 to 4,096
-//! bits, or up to 8,192 for a peer's), ECDSA (P-256 or P-384) or Ed25519, in PEM or DER. The
-//! protocol is implemented by rustls, and the algorithms by the crates `ring` and `ml-kem`.
+//! The algorithms and key types are listed in `docs/security.md` and `docs/sdk-reference.md`.
 
 use thiserror::Error;
 
