@@ -1,14 +1,11 @@
 //! Decides what remains of a URL's options once another URL has replaced it.
 //!
-//! Most options remain. Credentials, waivers of security and lists of servers remain only for the
-//! same servers, which as in adoption means that the URLs share a host. The request path and query
-//! never remain. An option that was set on its own, outside any URL, applies to whichever URL is in
-//! effect.
+//! Credentials, waivers of security and lists of servers remain only for the same servers, which as
+//! in adoption means that the URLs share a host. For credentials and waivers, a standby of the
+//! replaced URL also counts as a shared host, but a new URL that gives up TLS inherits none of
+//! them. A proxy password stays with its `proxy.url`.
 //!
-//! For credentials and waivers, a standby of the replaced URL also counts as a shared host, but a
-//! new URL that gives up TLS inherits none of them. A proxy password stays with its `proxy.url`. If
-//! a credential is set outside the URL, the options that it needs, such as the user name or
-//! `sasl.insecure_cleartext`, are inherited too.
+//! The other rules are in `docs/configuration.md`.
 
 use std::sync::Arc;
 

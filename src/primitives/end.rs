@@ -1,11 +1,12 @@
 //! What is known about the end of an instance, and its text in slots, requests and receivers.
 //!
+//! An *end* is an instance's final count of record numbers and of refused calls. Several processes
+//! may state the end of one instance. [`End::merge`] gives the same kind and counts in any order,
+//! so a repeated or outdated statement is harmless.
+//!
 //! ```text
 //! CHECKSUM INSTANCE KIND RECORDS REFUSED NAME HOST [FIRST TIME RECEIVED]
 //! ```
-//!
-//! Several processes may state the end of one instance. [`End::merge`] gives the same kind and
-//! counts in any order, so a repeated or outdated statement is harmless.
 //!
 //! `CHECKSUM` covers what follows its space, in 8 hex digits. `KIND` is `open`, `cut`, `exact` or
 //! `damaged`, and of several lines for an instance, the later kind in this list and the highest
@@ -13,20 +14,13 @@
 //! `REASON=TOTAL` items separated by commas. The last three fields are Unix milliseconds, or `-` if
 //! unknown. Further fields and invalid lines are ignored.
 //!
-//! An end is an instance's final count of record numbers and of refused calls. As a record it would
-//! appear in users' topics, so it has a request of its own, which only receivers advertise. That
-//! has the API key 27748. Its body is an array of strings, and that of the response
-//! an error code. A Kafka broker gets ends only in the topic that `watermarks.topic` names.
-//!
-//! | Kind | Stated by |
+//! | [`EndKind`] | Stated by |
 //! |---|---|
 //! | `exact` | The close, once the rings are empty, or the recovery of those rings |
 //! | `cut` | Recovery that finds no rings and no end, or moves the rings to a new instance |
 //! | `damaged` | Whoever finds the rings corrupt or truncated |
-//! | `open` | A close, for up to 64 other slots of its name that remain |
-//!
-//! A `kafka://` client also states `open` for itself, since its batches carry no name. [`EndKind`]
-//! says what each kind means.
+//! | `open` | A close, for a limited number of the other slots of its name that remain |
+//! | `open` | A `kafka://` client for itself, since its batches carry no name |
 //!
 //! An `open` end with a `TIME` is a *watermark*: the running client had accepted `RECORDS` records
 //! by then. Watermarks are neither merged nor saved, because the next one follows soon.
@@ -35,12 +29,6 @@
 //! what was written from `FIRST` to `TIME`. It is stated as `cut`, and withdrawn as `exact`. While
 //! no statement has a `TIME`, the sidecar is still away. A pause has no kind or field of its own,
 //! because earlier receivers would not store those.
-//!
-//! A close waits at most 2 s for this, and not at all for a server that is failing. Ends that could
-//! not be sent are saved in the slot, which then stays even without records. Whoever removes a
-//! drained orphan takes its ends into its own slot, so an outage leaves one such slot, with up to
-//! [`UNTOLD_MAX`] ends. A relay keeps its producers' ends in the same way. Saved ends are discarded
-//! if the destination does not support them.
 
 use std::fmt;
 use std::time::Duration;

@@ -8,7 +8,7 @@
 //! | Problem | Threshold | Warning |
 //! |---|---|---|
 //! | `exited` | An orphan, or a sidecar's spool for a former URL | `undelivered`, at exit |
-//! | `silent` | Statistics over 30 s old | |
+//! | `silent` | Outdated statistics, which only the tools can notice | |
 //! | `offline` | Since the start, or for [`GRACE`] | `outage`, if records wait |
 //! | `full` | [`FULL_PERCENT`] of the shared quota | `outage`* |
 //! | `no_disk`, `unsafe` | | `crash_safety` |

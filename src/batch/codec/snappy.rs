@@ -4,8 +4,8 @@
 //! 82 "SNAPPY" 00 | u32 version 1 | u32 compatible with 1 | { u32 length, raw snappy block }*
 //! ```
 //!
-//! Numbers are big-endian, and our blocks hold at most 32 KiB of records. This differs from
-//! Snappy's own framing format ("sNaPpY"), which no Kafka client reads.
+//! Numbers are big-endian, and our blocks hold at most [`CHUNK_BYTES`] of records. This differs
+//! from Snappy's own framing format ("sNaPpY"), which no Kafka client reads.
 
 use snap::raw::{Decoder, Encoder, decompress_len, max_compress_len};
 

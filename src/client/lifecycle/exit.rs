@@ -5,48 +5,32 @@
 //! data, the likelier it is that one of those threads crashes. So each record is awaited at
 //! the stage of the exit at which it is logged:
 //!
-//! * The exit handler flushes what was accepted before it. Where possible, it runs before all of
-//!   the application's handlers and static destructors.
-//! * After that, a *late record* waits for the local outputs in its log call.
+//! * The exit handler flushes what was accepted before it.
+//! * After that, a *late record* waits for the local outputs in its log call, within
+//!   [`LATE_WAIT_TIME_MAX`] for each thread. Threads other than the exiting one also share
+//!   [`LATE_WAITS_MAX`].
 //! * A late record of the exiting thread registers the exit handler again, which then runs directly
-//!   after the code that logged. Any other thread does so when it ends, as a framework's backend
-//!   thread does after emptying its queue.
+//!   after the code that logged, and flushes all destinations. Any other thread does so when it
+//!   ends, as a framework's backend thread does after emptying its queue.
 //!
 //! Invariants:
 //!
 //! * Once libraries are being finalized, the exit waits only if the application has no other
-//!   thread. Pipelines are ended then, or else right after their flush.
+//!   thread. Pipelines are ended then, or else right after their flush, and their files are
+//!   removed.
 //! * The number of flushes depends on the application's exit handlers, and not on how many threads
 //!   end meanwhile.
-//! * An exiting thread that may be in a signal handler leaves the work to the `exit_helper` thread.
+//! * An exiting thread leaves the work to the `exit_helper` thread if the signal mask or actions
+//!   show that it may be in a signal handler.
 //!
-//! # Order and limits
+//! # Order
 //!
-//! A wait after static data is destroyed would let running threads crash in it. The exit handler
-//! therefore flushes first, from a thread-local destructor of the main thread, which glibc runs
+//! Where possible, the exit handler runs before all of the application's handlers and static
+//! destructors. It is called from a thread-local destructor of the main thread, which glibc runs
 //! before all others. If another thread exits, or without glibc, it is an ordinary exit handler,
 //! which the C++ sinks register after their framework's statics. The Quill sink always uses an
 //! ordinary handler: during an earlier wait, Quill would free the queue that exit handlers still
 //! log to.
-//!
-//! Records can still be logged after that flush, by exit handlers, destructors and other threads:
-//!
-//! * Such a call waits for the local outputs, until its thread has waited for a second in total.
-//!   Threads other than the exiting one also share a limit of 1,000 waits.
-//! * All destinations are flushed again only after an exit handler that has logged, or during which
-//!   a logging thread has ended.
-//! * While libraries are finalized, only a process without other threads waits. A pipeline that has
-//!   been flushed is then stopped, and its files are removed.
-//!
-//! A signal handler may have interrupted the holder of any lock, including that of `malloc`:
-//!
-//! * If the signal mask or actions show that the exiting thread may be in a handler, it only waits.
-//!   A helper thread does the work, and is abandoned after a second without progress.
-//! * In the C library, each thread's first 16 KiB come from a lock-free reserve of 4 MiB. While a
-//!   handler waits for the background threads, they use it too, and postpone their calls of `free`.
-//! * A thread's first record registers no thread-local destructor, and the table of handles has no
-//!   thread-local state. Only in a module that was loaded by `dlopen` does glibc itself allocate
-//!   for a thread's first access to thread-local storage.
 
 use std::cell::Cell;
 use std::panic::catch_unwind;

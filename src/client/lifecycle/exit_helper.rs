@@ -2,7 +2,8 @@
 //! may be in a signal handler.
 //!
 //! The interrupted code may hold any lock, including that of `malloc`, and never releases it. So
-//! the exiting thread only waits, and gives up if the helper thread or the batcher gets stuck.
+//! the exiting thread only waits, and gives up if the helper thread or the batcher gets stuck
+//! ([`STALL_TIME`]).
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;

@@ -39,18 +39,9 @@
 //! 65,664         ..  The lines: up to 512 KiB and one more line
 //! ```
 //!
-//! Compression locks `.gzip-NAME` and writes gzip members to `.partial-NAME`. After each member, it
-//! stores its progress in the lock file: the IDs of the source and the result (16 bytes each),
-//! their offsets (8 bytes each), and a checksum (4 bytes). A move to another file system takes the
-//! same steps. The lock file is deleted once no work is left.
-//!
-//! A `rotate.pattern` has its own hidden files in its last directory without a field:
-//! `.partial-CRC`, and the symbolic link `.rotated-CRC` to the log that owns the names. `CRC` is
-//! the CRC-32C of a sample name.
-//!
-//! Release 0d75ea9d names these files `.NAME.logdrive`, `.NAME.logdrive-gzip` and
-//! `.NAME.logdrive-partial`, with an unencoded name. A log keeps those names while the first one
-//! exists.
+//! `rotation::copy` has the log's other hidden files, `.gzip-NAME` and `.partial-NAME`. Release
+//! 0d75ea9d names the three `.NAME.logdrive`, `.NAME.logdrive-gzip` and `.NAME.logdrive-partial`,
+//! with an unencoded name. A log keeps those names while the first one exists.
 
 use std::fs::Metadata;
 use std::io;

@@ -2,8 +2,8 @@
 //! policy, and does no I/O.
 //!
 //! Workers are added while records wait for the CPU and cores are free. They are removed when fewer
-//! would do, or when the machine has no idle time left. One worker means that the batcher encodes
-//! by itself. The free cores are only measured while the answer matters.
+//! would do, or when the machine has no idle time left. The free cores are only measured while the
+//! answer matters.
 //!
 //! The number is decided once per [`PERIOD`]. Workers are added if the rings were behind for
 //! [`BEHIND_SHARE`] of it, or the sender built keyed batches for [`SENDER_SHARE`] of it. The aim is

@@ -6,7 +6,13 @@
 //! relay: its producers' ---------'              '--> the receivers, or `watermarks.topic`
 //! ```
 //!
-//! An end is no record, so it takes no room in a spool and never appears among the logs.
+//! An end is no record, so it takes no room in a spool and never appears among the logs. Receivers
+//! have a request for it, and a Kafka broker gets it only in `watermarks.topic`.
+//!
+//! Ends that could not be sent are saved in the slot, which then stays even without records.
+//! Whoever removes a drained orphan takes its ends into its own slot, so an outage leaves one such
+//! slot, with up to [`UNTOLD_MAX`](crate::primitives::end::UNTOLD_MAX) ends. Saved ends are
+//! discarded if the destination does not support them.
 
 use crate::primitives::end::{End, UNTOLD_MAX};
 

@@ -30,28 +30,22 @@
 //! records below some number were lost. Beyond [`journal::ENTRIES_MAX`], the totals of further
 //! processes are added up under a new instance ID, and `verify` then shows their gaps as missing.
 //!
-//! A round is written at most once a second or at a flush, and an entry is cleared when the whole
+//! The batcher paces the rounds, and writes one at a flush. An entry is cleared when the whole
 //! round is acknowledged. The slot then keeps the reported totals, so that its adopter does not
 //! repeat them.
 //!
 //! An entry goes to the first topic that applies. If none does, it stays in the journal, and no
 //! flush waits for it.
 //!
-//! 1. Each topic that has lost its records, if it has taken or rejected one and its backlog has not
-//!    stood still for 2 s. The first gets the ranges, and the others only the total. These topics
-//!    are not saved in the journal.
+//! 1. Each topic that has lost its records, if it has taken or rejected one and is not stuck. The
+//!    first gets the ranges, and the others only the total. These topics are not saved in the
+//!    journal.
 //! 2. A topic that has taken a record, preferably the URL's.
 //! 3. The URL's topic, untested, if it has no backlog.
 //!
 //! A round is repeated elsewhere if its topic gets stuck or rejects it, and given up if all topics
-//! reject it. A queue of a blocked topic that holds only reports is withdrawn after 2 s if a flush
-//! waits, its spool is an orphan, or another topic works. The reports return to the journal, and
-//! their record numbers are reported as `rejected`, so that readers see no unexplained gap. Over
-//! HTTP, where a store can refuse reports alone, those ahead of other records are withdrawn too:
-//! after 2 s if a flush waits, and otherwise after 10 s. The topic gets the next round once it has
-//! taken a record. From the second withdrawal in a row, it also waits for a minute, which doubles
-//! up to an hour. The client's statistics count a withdrawn report as unconfirmed, and it has no
-//! dead letter.
+//! reject it. The sender may also withdraw reports that wait for a blocked topic. They then return
+//! to the journal, and have no dead letter.
 //!
 //! A report that every topic rejects remains only as a dead letter, and counts as `rejected`. In
 //! Kafka, each report has a key of its own, so that a compacted topic keeps it.

@@ -2,6 +2,10 @@
 //!
 //! A report that its topic does not take is itself lost, so a topic that has just taken a record is
 //! preferred to one that was never tried.
+//!
+//! After a withdrawal of its reports, a topic gets the next round once it has taken a record. From
+//! the second withdrawal in a row, it also waits for [`PAUSE_MIN`], which doubles up to
+//! [`PAUSE_MAX`].
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -5,6 +5,10 @@
 //! rings and evict. But in a crash loop, or with a fork per job, no process may live long enough,
 //! and each leaves another arena. What fails here is retried and reported by the background
 //! threads.
+//!
+//! For eviction, only orphans that an earlier process has already recovered count, and only if no
+//! process is running, there are over [`WORKERS_MAX`], they hold [`WORKERS_QUOTAS_MAX`] times the
+//! quota, or the disk is filling up.
 
 use std::cell::OnceCell;
 use std::panic::{AssertUnwindSafe, catch_unwind};

@@ -1,7 +1,4 @@
 //! Waits for the delivery of orphaned spools, at opening, at close and at exit.
-//!
-//! The recovery itself is elsewhere: `adoption` finds orphans, `orphan` commits their ring records,
-//! and `spool::recovery` checks their files.
 
 use std::time::Duration;
 

@@ -3,9 +3,6 @@
 //! The batcher queues jobs and collects their results later. The sender instead *shares* a list of
 //! items, works on it too, and continues when all are done. Without threads, each does its own
 //! work, so the number of threads may change at any time.
-//!
-//! The sender shares the keyed batches of several partitions. It then numbers, saves and sends
-//! each, as it does alone (invariant I4 in docs/design.md).
 
 use std::collections::VecDeque;
 use std::panic::{AssertUnwindSafe, catch_unwind};

@@ -1,7 +1,8 @@
 //! Waits for the sender to tell the ends of instances when a client or relay stops.
 //!
-//! The wait is short and never fails a close. What stays untold is noted in the slot, which then
-//! remains for the next process with the same name, or for `logdrive drain`.
+//! The wait takes at most [`WAIT_MAX`], is skipped for a server that is failing, and never fails a
+//! close. What stays untold is noted in the slot, which then remains for the next process with the
+//! same name, or for `logdrive drain`.
 
 use std::time::Duration;
 

@@ -13,8 +13,8 @@
 //!
 //! A layout is compiled into the plan too, with the level, location and process ID as constants.
 //! Columns and text in any script stay on the plan, but a value that needs an escape does not. The
-//! spool then holds finished lines, which the writer only copies. The default line is made by the
-//! writer, so that its records can still be drained to any destination.
+//! default line has no plan: the output's writer makes it, so that its records can still be drained
+//! to any destination.
 
 mod compiler;
 mod digits;

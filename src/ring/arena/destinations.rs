@@ -6,10 +6,9 @@
 //! links. Recovery writes only to its own destination's section, so the slots can be recovered in
 //! any order, or concurrently.
 //!
-//! Several destinations each have a batcher and a sender, and take turns at the rings under a lock.
-//! Each stores its committed positions in its section, and space is freed at their minimum. A call
-//! below the client's level is marked, which makes filtering exact through level changes and
-//! crashes.
+//! The destinations take turns at the rings under a lock. Each stores its committed positions in
+//! its section, and space is freed at their minimum. A call below the client's level is marked,
+//! which makes filtering exact through level changes and crashes.
 
 use std::ops::Range;
 use std::sync::atomic::AtomicU64;

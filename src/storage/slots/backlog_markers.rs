@@ -11,10 +11,10 @@
 //! warnings, tools and adoption work as for any other.
 //!
 //! A slot gets one if it has no `spool.dir` and has a backlog for a server. It is written when no
-//! server is reachable, when a record has waited for 5 s, or when a close leaves the slot, and
-//! updated at most once a second. Only the first write of a backlog is synced. If its owner has
-//! changed users, it is emptied instead of removed. A user has as many at most as pointers: the
-//! oldest give way, but [`KEPT_PER_CLIENT`] of each client last.
+//! server is reachable, when a record has waited for the sender's `BACKLOG_LAG`, or when a close
+//! leaves the slot, and updated at most once a second. Only the first write of a backlog is synced.
+//! If its owner has changed users, it is emptied instead of removed. A user's markers have the same
+//! limit as its pointers: the oldest give way, but [`KEPT_PER_CLIENT`] of each client last.
 //!
 //! Containers can share this directory without sharing their slots, so the owner holds an exclusive
 //! `flock` on its backlog marker. The boot ID alone would miss a container's restart, which erases

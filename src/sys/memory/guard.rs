@@ -9,7 +9,7 @@
 //!
 //! Each table entry belongs to one [`Guarded`], and its range stays mapped while that exists.
 //!
-//! The table covers [`ENTRIES_MAX`] mappings, which is 16 GiB of backlog.
+//! The table covers [`ENTRIES_MAX`] mappings.
 
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 

@@ -1,8 +1,13 @@
 //! Memory that can be allocated and freed without a lock.
 //!
 //! A signal handler may have interrupted `malloc`, which then keeps its lock. The C library's
-//! [allocator](super::allocator) therefore uses this reserve for each thread's first allocations,
-//! because a crash handler cannot choose its thread. All threads use it after [`avoid_malloc`].
+//! [allocator](super::allocator) therefore uses this reserve for each thread's first
+//! [`THREAD_BYTES`], because a crash handler cannot choose its thread. While a handler waits for
+//! the background threads, they use it too, and postpone their calls of `free` ([`avoid_malloc`]).
+//!
+//! Nothing else in a thread's first record calls `malloc`: it registers no thread-local destructor,
+//! and the table of handles has no thread-local state. Only in a module that was loaded by `dlopen`
+//! does glibc itself allocate for a thread's first access to thread-local storage.
 //!
 //! A block's size is a power of two, and a freed block is only reused for that size.
 

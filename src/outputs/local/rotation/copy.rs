@@ -1,8 +1,12 @@
 //! Compresses a rotated file or moves it to another file system, in steps that another process can
 //! continue. The source is removed only once its copy is synced, and no file is ever replaced.
 //!
-//! A compressed file is a series of gzip members, which every decoder reads as one stream. After
-//! each step, the lock file records how far the source and the partial result have come.
+//! A compressed file is a series of gzip members, which every decoder reads as one stream.
+//!
+//! Compression locks `.gzip-NAME` and writes gzip members to `.partial-NAME`. After each member, it
+//! stores its progress in the lock file: the IDs of the source and the result (16 bytes each),
+//! their offsets (8 bytes each), and a checksum (4 bytes). A move to another file system takes the
+//! same steps. The lock file is deleted once no work is left.
 
 use std::fs::{self, File, Metadata, OpenOptions};
 use std::io::{self, ErrorKind, Read, Seek, SeekFrom, Write};

@@ -2,6 +2,10 @@
 //!
 //! A file belongs to the log only if the current options could have given it its name, with any
 //! interval. A symbolic link, or a log that another writer is using, never does.
+//!
+//! A `rotate.pattern` has its own hidden files in its last directory without a field:
+//! `.partial-CRC`, and the symbolic link `.rotated-CRC` to the log that owns the names. `CRC` is
+//! the CRC-32C of a sample name.
 
 use std::fs::{self, Metadata};
 use std::io::{self, ErrorKind};

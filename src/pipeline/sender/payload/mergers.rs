@@ -1,7 +1,8 @@
 //! Builds the batches of several partitions at once, on the sender thread and the workers.
 //!
 //! A batch's bytes depend only on its records and encoding, so it does not matter which thread
-//! builds it. The sender numbers, saves and sends each batch afterwards, as it does alone.
+//! builds it. The sender numbers, saves and sends each batch afterwards, as it does alone
+//! (invariant I4 in docs/design.md).
 
 use std::ops::Range;
 use std::sync::Arc;

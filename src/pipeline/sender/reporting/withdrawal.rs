@@ -1,7 +1,13 @@
 //! Finds the loss reports that wait for a blocked topic and must be withdrawn from the spool.
 //!
 //! A report is an ordinary record, so a flush, a close and the removal of an orphan would all wait
-//! for it. Its content returns to the loss journal instead, and goes to a topic that works.
+//! for it. Its content returns to the loss journal instead, and goes to a topic that works. Its
+//! record number is reported as `rejected`, so that readers see no unexplained gap.
+//!
+//! A queue that holds only reports is withdrawn after [`PATIENCE`] if a flush waits, its spool is
+//! an orphan, or another topic works. Over HTTP, where a store can refuse reports alone, those
+//! ahead of other records are withdrawn too: after [`PATIENCE`] if a flush waits, and otherwise
+//! after [`FOLLOWERS_PATIENCE`].
 
 use std::sync::Arc;
 use std::time::Duration;

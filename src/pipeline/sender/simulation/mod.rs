@@ -7,19 +7,16 @@
 //!              '---> checker <-------------------------------------'
 //! ```
 //!
-//! The checker reads the brokers' logs, and requires exactly-once delivery, key order and progress:
-//! once the faults have ended, no minute may pass without a delivery. Every fourth seed has the
-//! lasting traits of a managed service, such as refused codecs, a limit on requests or slow
-//! responses, which no unchanged retry gets past. As many seeds stall a partition's followers, so
-//! that a change of leader loses unreplicated batches. `make models` runs 600 fixed seeds, and the
-//! gate the first 120. `make soak` runs new ones for an hour (`SIMULATION_SECONDS`).
+//! Every fourth seed has the lasting traits of a managed `service`. As many seeds stall a
+//! partition's followers, so that a change of leader loses unreplicated batches. `make models` runs
+//! 600 fixed seeds, and the gate the first 120. `make soak` runs new ones for an hour
+//! (`SIMULATION_SECONDS`).
 //!
-//! `.ci/interop kafka::model` sends the same requests to the model's log and to Kafka 4.1, and
-//! compares the responses. Add a case there with each new rule. `.ci/interop kafka::exactly_once`
-//! stages faults between the real client and real brokers. `.ci/kafka-kills`, in `make soak`, sends
-//! keyed lines at full rate to three brokers for five minutes (`KILLS_SECONDS`), kills the
-//! application and a broker, and reads every record back. It then does the same for a client that
-//! is killed at its writes to the send log and the socket.
+//! Real brokers confirm the results. `.ci/interop kafka::model` compares their responses with the
+//! model's, and `.ci/interop kafka::exactly_once` stages faults between them and the real client.
+//! `.ci/kafka-kills`, in `make soak`, sends keyed lines at full rate to three brokers for five
+//! minutes (`KILLS_SECONDS`), kills the application and a broker, and reads every record back. It
+//! then does the same for a client that is killed at its writes to the send log and the socket.
 
 #[cfg(feature = "http")]
 mod balanced;

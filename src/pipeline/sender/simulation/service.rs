@@ -1,6 +1,7 @@
 //! Lasting ways in which a managed service or a loaded cluster differs from a default Kafka.
 //!
-//! No retry of the same request gets past any of them, so the client must change something.
+//! Examples are refused codecs, a limit on requests and slow responses. No retry of the same
+//! request gets past any of them, so the client must change something.
 
 use fastrand::Rng;
 

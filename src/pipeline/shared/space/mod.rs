@@ -41,9 +41,7 @@
 //!
 //! The largest queues are those at least half as large as the largest. They keep their batches in
 //! flight, and their errors up to a limit ([`ERRORS_DIVISOR`]). From adopted queues, a process
-//! evicts at most as much as it has written. At opening, only orphans that an earlier process has
-//! already recovered count, and only if no process is running, there are over 64, they hold twice
-//! the quota, or the disk is filling up.
+//! evicts at most as much as it has written.
 //!
 //! DEBUG and TRACE of the stuck topics are refused once only the reserve and the headroom are free,
 //! if the spool holds an error or an orphan. A client with `ring.full=block` or several

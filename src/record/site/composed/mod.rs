@@ -11,16 +11,17 @@
 //!        3, u8 index of a value, u16 min, u16 max, u8 padding
 //! ```
 //!
-//! A recurring text is stored as the format of a descriptor without values.
+//! Descriptors share a stack trace's frames as a *recurring text*, which is stored as the format of
+//! a descriptor without values.
 //!
-//! An adapter turns its framework's format into a composed descriptor for each logger and level:
-//! constant text around the call's values, which may have a width. The result is the record that
-//! the framework's formatter would have made, so outputs, redaction and recovery treat both alike,
-//! and a plan writes it. The time is a value that the framework has formatted, once per second or
-//! millisecond, so zones and locales are the framework's. Descriptors share a stack trace's frames
-//! as a *recurring text*. Beyond [`TABLE_BYTES_MAX`] of descriptors or [`TEXTS_BYTES_MAX`] of those
-//! texts, the adapter passes text. A call whose record could exceed half of `record.bytes_max` puts
-//! it together itself, and truncates it as usual.
+//! An adapter makes a descriptor for each logger and level. It yields the record that the
+//! framework's formatter would have made, so outputs, redaction and recovery treat both alike, and
+//! a plan writes it. The time is a value that the framework has formatted, once per second or
+//! millisecond, so zones and locales are the framework's.
+//!
+//! Beyond [`TABLE_BYTES_MAX`] of descriptors or [`TEXTS_BYTES_MAX`] of recurring texts, the adapter
+//! passes text. A call whose record could exceed half of `record.bytes_max` puts it together
+//! itself, and truncates it as usual.
 
 mod program;
 #[cfg(test)]

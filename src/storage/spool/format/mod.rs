@@ -4,8 +4,6 @@
 //! the layouts below. Numbers are little-endian.
 //!
 //! Decoded data is untrusted until its checksum is verified, so every length is checked before use.
-//! Each checksum also covers the [`Address`] and offset. Stale bytes in a reused segment, or bytes
-//! that a faulty disk has misplaced, are therefore invalid.
 //!
 //! Only a few words change after a commit: the writer updates `committed`, and the reader a frame's
 //! state, send state and outcome table. Each has its own check bits and takes effect with one
@@ -28,8 +26,9 @@
 //! 4096  ..  groups, 64-byte aligned
 //! ```
 //!
-//! Group, frame and send state checksums start with an *address*: the instance, u64 segment number
-//! and u64 file offset. Stale or misplaced data therefore fails validation.
+//! Group, frame and send state checksums start with an *address*: the instance and u64 segment
+//! number ([`Address`]), and the u64 file offset. Stale bytes in a reused segment, or bytes that a
+//! faulty disk has misplaced, are therefore invalid.
 //!
 //! # Group
 //!

@@ -1,9 +1,8 @@
 //! Serves Fetch and ListOffsets requests.
 //!
-//! Consumer groups are not supported, so each consumer tracks its own offset.
-//!
-//! Subscribing fails with `GROUP_AUTHORIZATION_FAILED`. Consumers can seek by time. With `--sync`,
-//! they see only synced records.
+//! Consumer groups are not supported, so subscribing fails with `GROUP_AUTHORIZATION_FAILED`, and
+//! each consumer tracks its own offset. It can seek by time. With `--sync`, it sees only synced
+//! records.
 
 use std::task::Poll;
 

@@ -6,14 +6,14 @@
 //! `@sources/files` holds the file offsets. `@sources/<instance>` holds the newest positions from a
 //! recovered slot until the next sidecar starts.
 //!
-//! `@sources/journal/last` is one line, `INSTANCE GENERATION CURSOR` (in 4eb6ba4,
-//! `INSTANCE s=ID;i=NUMBER`). `@sources/drops` holds the `logdrive.loss` values of dropped input
-//! that is not yet reported. They use their own instance IDs, and cause 5 for `overflow`.
+//! `@sources/drops` holds the `logdrive.loss` values of dropped input that is not yet reported.
+//! They use their own instance IDs, and cause 5 for `overflow`. `journal::checkpoint` has the
+//! format of `@sources/journal/last`.
 //!
 //! The 512-byte header of `@sources/files` has the magic `LDFILES2`, the writing instance (16
 //! bytes), the next entry number (4) and a CRC-32C of these (4). Then come the fields of
 //! [`ReadTime`] (8, 8 and 16) and their CRC-32C (4), which are zero before 0.2.3. Entries follow,
-//! padded to multiples of 128 bytes so that an update never crosses a sector. Zeroed space is free.
+//! padded to multiples of 128 bytes. Zeroed space is free.
 //! Log content is checksummed after decompression; times are nanoseconds since the epoch.
 //!
 //! ```text

@@ -1,6 +1,6 @@
 //! Decides which file holds which generation. Does no I/O: it works on a [`Listing`] and asks
-//! [`Contents`] about bytes. A generation is the content of a log file between two rotations, and
-//! its fingerprint is the checksums of its start and of the bytes before its read position.
+//! [`Contents`] about bytes. A generation's fingerprint is the checksums of its start and of the
+//! bytes before its read position.
 //!
 //! 1. A generation stays with its inode while its fingerprint matches.
 //! 2. Otherwise it moves to a related file with that fingerprint: a copy or an archive.

@@ -1,7 +1,4 @@
 //! The generations that the source knows, in memory.
-//!
-//! A generation is the content of a log file between two rotations. It may move from file to file:
-//! it is renamed, copied or compressed.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::path::Path;

@@ -6,7 +6,7 @@
 //! group. After the commit it is copied to the file `journal/last` as `INSTANCE GENERATION CURSOR`,
 //! which outlives the spool. An empty cursor means the start of the journal.
 //!
-//! The older format is `INSTANCE s=ID;i=NUMBER`, with a newer number in position 0.
+//! Release 4eb6ba4 wrote `INSTANCE s=ID;i=NUMBER`, with a newer number in position 0.
 
 use std::io::Write;
 use std::{fs, io};

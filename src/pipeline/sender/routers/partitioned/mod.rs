@@ -5,11 +5,10 @@
 //! frames without keys. The records of a topic or partition that cannot be written stay in the
 //! backlog.
 //!
-//! A Kafka batch is formed when its partition can send, from the records that wait for it. It takes
-//! up to `batch.bytes`, or up to [`GROWTH_MAX`] times that if there are too few partitions for the
-//! round trip, and is also limited by the link's measured rate. A backlog therefore drains in time
-//! proportional to its bytes. Merging keeps record order and identities, and recompresses in the
-//! sender thread, which the workers help with keyed records.
+//! A batch takes up to `batch.bytes`, or up to [`GROWTH_MAX`] times that if there are too few
+//! partitions for the round trip, and is also limited by the link's measured rate. A backlog
+//! therefore drains in time proportional to its bytes. Merging keeps record order and identities,
+//! and recompresses in the sender thread, which the workers help with keyed records.
 //!
 //! Two rules keep many partitions cheap, and `make wire` tests both by counts:
 //!

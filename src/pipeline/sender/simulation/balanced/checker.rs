@@ -6,14 +6,7 @@
 //! * A hosted store refuses no record as late, and gets no request above the client's limit.
 //! * The counters claim no more than the servers have.
 //!
-//! The bound of isolation is 5 s, plus 250 ms for each killed process. The filter
-//! `simulation::balanced::healthy` replays a seed. `.ci/interop elasticsearch::document` compares
-//! the model of Elasticsearch with OpenSearch, which has every rule but the failure store.
-//!
-//! There is also a model of hosted stores, taken from the documentation of Loki and CloudWatch:
-//! limits on a request that are answered with any status, a rate limit, a time window per stream,
-//! and a gateway. After any outage, with several workers and restarts, the whole backlog must
-//! arrive. The filter for these seeds is `simulation::balanced::after`.
+//! The bound of isolation is [`LAG_MS_MAX`], plus [`ADOPTION_MS`] for each killed process.
 
 use std::collections::VecDeque;
 

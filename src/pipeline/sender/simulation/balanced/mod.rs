@@ -5,6 +5,14 @@
 //! scenario -> run -> client <-> network <-> servers -> bulk, store
 //!              '---> checker <----------------'
 //! ```
+//!
+//! The model of hosted stores follows the documentation of Loki and CloudWatch: limits on a request
+//! that are answered with any status, a rate limit, a time window per stream, and a gateway. After
+//! any outage, with several workers and restarts, the whole backlog must arrive.
+//!
+//! The filter `simulation::balanced::after` replays those seeds, and
+//! `simulation::balanced::healthy` the others. `.ci/interop elasticsearch::document` compares
+//! `bulk` with OpenSearch.
 
 mod bulk;
 mod checker;
