@@ -11,6 +11,7 @@
 //! ask [`Names::contains`] which those are.
 //!
 //! The limits are in `docs/sdk.md` and `docs/sdk-reference.md`.
+
 mod arguments;
 mod echoes;
 mod fields;
