@@ -277,7 +277,8 @@ mod tests {
         let length = with_room_to_wait(|| {
             // SAFETY: the signal has a handler.
             unsafe { libc::raise(libc::SIGRTMAX() - 1) };
-            black_box(&[1u8; 100_000].map(black_box)).len()
+            let large = black_box([1u8; 100_000]);
+            black_box(&large).len()
         });
         let is_restored = active_signal_stack().is_some();
         IS_INTACT.set(length == 100_000 && is_restored && *black_box(&local) == [7; 256]);
