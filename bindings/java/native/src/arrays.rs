@@ -42,6 +42,7 @@ impl Environment {
         if array.is_null() {
             return Err(Code::InvalidArgument);
         }
+
         let mut room = [const { MaybeUninit::<u8>::uninit() }; STACK_BYTES];
         let many;
         let copy = if bytes > STACK_BYTES {

@@ -65,15 +65,18 @@ pub(crate) fn config_of(options: &[u8]) -> Result<Config, Error> {
     let text = std::str::from_utf8(options).map_err(|_| malformed())?;
     let mut words = text.split_terminator('\0');
     let mut config = Config::new();
+
     let zone = words.next().ok_or_else(malformed)?;
     let offset_seconds = words.next().and_then(|it| it.parse().ok()).ok_or_else(malformed)?;
     config.set_local_zone(zone, offset_seconds);
     program::set_entry_point(Path::new(words.next().ok_or_else(malformed)?));
+
     while let Some(name) = words.next() {
         let value = words.next().ok_or_else(malformed)?;
         config.set(name, value)?;
     }
     config.load_environment(std::env::vars_os())?;
+
     // `io.logdrive.WarningPoller` polls on a timer.
     config.poll_warnings(|| ());
     config.expect_sigsegv();
@@ -109,6 +112,7 @@ pub extern "system" fn Java_io_logdrive_Native_flags(
         let Ok(OpenClient { client, .. }) = handles::client(client) else { return 0 };
         let api = AdapterApi::of(&client);
         let options = api.options();
+
         jint::from(options.sends_templates)
             | jint::from(options.sends_types) << 1
             | jint::from(options.redacted.is_some()) << 5
@@ -152,6 +156,7 @@ pub unsafe extern "system" fn Java_io_logdrive_Native_stream(
         if name.is_null() {
             return handles::add_logger(client, (*open).clone());
         }
+
         // SAFETY: promised by the caller.
         let name = unsafe { Environment::new(environment).bytes(name)? };
         let name = std::str::from_utf8(&name).map_err(|_| Code::InvalidArgument)?;

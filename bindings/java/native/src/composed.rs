@@ -11,7 +11,7 @@ use logdrive_bindings::guard;
 
 use crate::arrays::Environment;
 use crate::handles;
-use crate::log::{logger_and_site, severity_and_route};
+use crate::log::{logger_and_site, severity_and_route, total_length};
 
 /// Registers a descriptor, and returns its ID or 0. It has `count` values, of which those with a
 /// bit in `integers` are integers and the others strings. `end` may be null.
@@ -41,6 +41,7 @@ pub unsafe extern "system" fn Java_io_logdrive_Native_registerComposed(
 fn register(count: jint, integers: jlong, parts: &[u8], end: Option<&[u8]>) -> Option<SiteId> {
     let kind = |at: usize| if (integers >> at) & 1 == 1 { Kind::Signed } else { Kind::Text };
     let kinds: [Kind; VALUES_MAX] = std::array::from_fn(kind);
+
     let mut message = Vec::new();
     let mut named: Vec<(&str, Vec<Part<'_>>)> = Vec::new();
     for (name, value) in Fields::parse(parts)? {
@@ -60,6 +61,7 @@ fn register(count: jint, integers: jlong, parts: &[u8], end: Option<&[u8]>) -> O
         };
         named.last_mut().map_or(&mut message, |(_, parts)| parts).push(part);
     }
+
     let attributes: Vec<_> = named.iter().map(|(name, parts)| Attribute { name, parts }).collect();
     let kinds = kinds.get(..usize::try_from(count).ok()?)?;
     Composed { kinds, message: &message, end, attributes: &attributes, template: b"", flags: 0 }
@@ -106,21 +108,20 @@ pub unsafe extern "system" fn Java_io_logdrive_Native_logComposed(
         let (severity, routed) = severity_and_route(severity)?;
         let (logger, site) = logger_and_site(logger);
         let id = SiteId::from_bits(descriptor.cast_unsigned()).ok_or(Code::InvalidArgument)?;
-        let length = values_length
-            .checked_add(context_length)
-            .and_then(|length| length.checked_add(key_length.max(0)))
-            .filter(|_| offset | values_length | context_length >= 0)
-            .ok_or(Code::InvalidArgument)?;
+        let length = total_length(offset, values_length, context_length, key_length)?;
+
         handles::with_logger(logger, |logger| {
             let api = AdapterApi::of(logger);
             let log = |bytes: &[u8]| {
                 let (packed, rest) = bytes.split_at(values_length as usize);
                 let (context, key) = rest.split_at(context_length as usize);
+
                 let route = match routed {
                     None if logger.is_enabled(severity) => api.route_site(severity, id),
                     routed => routed,
                 };
                 let Some(route) = route else { return Ok(()) };
+
                 let mut tag = Tag::from(site);
                 if !context.is_empty() {
                     tag = tag.in_request(Fields::parse(context).unwrap_or_default());

@@ -57,6 +57,7 @@ pub unsafe extern "system" fn Java_io_logdrive_Native_report(
         let directives = String::from_utf8_lossy(&bytes(directives)?).parse().unwrap_or_default();
         let obstacle = String::from_utf8_lossy(&bytes(obstacle)?).into_owned();
         let reach = if obstacle.is_empty() { Reach::Complete } else { Reach::Hidden(obstacle) };
+
         handles::client(client)?.framework.report(directives, reach);
         Ok(())
     })
@@ -100,6 +101,7 @@ pub unsafe extern "system" fn Java_io_logdrive_Native_registerCaption(
         let bytes = |array| unsafe { Environment::new(environment).bytes(array) };
         let (Ok(name), Ok(template)) = (bytes(name), bytes(template)) else { return 0 };
         let Ok(caption) = bytes(caption) else { return 0 };
+
         let origin = Origin { logger: &name, ..Origin::default() };
         SiteTag::with_caption(origin, &template, &caption).0.into()
     })

@@ -93,11 +93,13 @@ pub(crate) fn remove_lease(handle: i64) -> Result<SharedHandle, Code> {
 pub(crate) fn remove_client(owner: i64) -> Result<OpenClient, Code> {
     let mut table = Table::locked();
     let removed = table.client(owner)?;
+
     let is_of_owner = |handle: &i64, entry: &mut Entry| match entry {
         Entry::Client(_) => *handle == owner,
         Entry::SharedHandle { client, .. } | Entry::Logger { client, .. } => *client == owner,
     };
     let gone = backport::extract_if(&mut table.entries, .., is_of_owner);
+
     // Dropped outside the lock, because the last clone of a logger may unmap its arena.
     drop(table);
     drop(gone);
@@ -129,6 +131,7 @@ fn look_up(handle: i64) -> Result<Logger, Code> {
         Entry::Logger { logger, .. } => logger.clone(),
         Entry::Client(_) | Entry::SharedHandle { .. } => return Err(Code::InvalidArgument),
     };
+
     let is_open = |known: u64| table.entries.contains_key(&(known as i64));
     let forgotten = recent::remember(handle as u64, &logger, is_open);
     // Evicted loggers are dropped outside the lock, as in `remove_client`.

@@ -31,11 +31,13 @@ pub unsafe extern "system" fn Java_io_logdrive_Native_lease(
         let environment = unsafe { Environment::new(environment) };
         // SAFETY: promised by the caller.
         let bytes = |array| unsafe { environment.bytes(array) };
+
         let stream = if stream.is_null() { None } else { Some(bytes(stream)?) };
         let stream = stream.as_deref().map(String::from_utf8_lossy);
         let margins =
             Margins { header: bytes(header)?, footer: bytes(footer)?, repeats_header: false };
         let formatter = has_formatter.then_some(margins);
+
         take(&bytes(options)?, stream.as_deref(), formatter).map_err(|reason| {
             // SAFETY: promised by the caller.
             unsafe { environment.put(error, reason.to_string().as_bytes()) };
@@ -48,6 +50,7 @@ fn take(options: &[u8], stream: Option<&str>, formatter: Option<Margins>) -> Res
     let mut config = client::config_of(options)?;
     let has_formatter = formatter.is_some();
     config.expect_margins(formatter.unwrap_or_default());
+
     let lease = Client::lease(&config, Start::Now, stream)?;
     if has_formatter {
         AdapterApi::of(lease.client()).formatter().announce();

@@ -51,9 +51,11 @@ fn decide_all(mut request: Request<'_>) -> Option<Reply> {
     for level in &mut scale {
         *level = request.number()?;
     }
+
     let [.., off] = scale;
     let structure = Structure::Tree { rules: &rules, may_raise, is_new };
     let framework = Framework { scale, off, structure };
+
     let mut reply = Reply::default();
     while let Some(logger) = request.logger() {
         let decision = level_rules::decide(&framework, &logger);

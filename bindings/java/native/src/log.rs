@@ -67,13 +67,10 @@ pub unsafe extern "system" fn Java_io_logdrive_Native_log(
     guard::code(|| {
         let is_adapter = severity & FROM_ADAPTER != 0;
         let (severity, routed) = severity_and_route(severity)?;
-        let length = fields_length
-            .checked_add(text_length)
-            .and_then(|length| length.checked_add(key_length.max(0)))
-            .filter(|_| offset | fields_length | text_length >= 0)
-            .ok_or(Code::InvalidArgument)?;
+        let length = total_length(offset, fields_length, text_length, key_length)?;
         let time = (epoch_nanos > 0).then_some(epoch_nanos as u64);
         let (logger, site) = logger_and_site(logger);
+
         handles::with_logger(logger, |logger| {
             let api = AdapterApi::of(logger);
             let has_context = is_adapter && api.levels().recorder_threshold() != Threshold::OFF;
@@ -82,21 +79,24 @@ pub unsafe extern "system" fn Java_io_logdrive_Native_log(
                 if is_text && routed.is_none() && !is_adapter {
                     return logger.log(severity, bytes);
                 }
+
                 let (fields, rest) = bytes.split_at(fields_length as usize);
                 let (text, key) = rest.split_at(text_length as usize);
                 let Some(mut fields) = Fields::parse(fields) else {
                     return api.refuse_as_invalid();
                 };
                 let key = (key_length >= 0).then_some(key);
+
                 let mut tag = Tag::from(site);
                 if has_context {
                     fields = take_context(fields, &mut tag);
                 }
                 let body = Structured { fields, time, text };
-                match routed.or_else(|| api.route_fields(severity, fields)) {
-                    Some(route) => api.write_message(route, key, body, is_adapter, tag),
-                    None => Ok(()),
-                }
+
+                let Some(route) = routed.or_else(|| api.route_fields(severity, fields)) else {
+                    return Ok(());
+                };
+                api.write_message(route, key, body, is_adapter, tag)
             };
             // SAFETY: promised by the caller.
             unsafe { Environment::new(environment).with_bytes(bytes, offset, length, log) }
@@ -129,6 +129,7 @@ pub unsafe extern "system" fn Java_io_logdrive_Native_route(
                 let parts = bytes.split_at_checked(name_length as usize);
                 let (name, template) = parts.ok_or(Code::InvalidArgument)?;
                 let origin = Origin { logger: name, ..Origin::default() };
+
                 let is_hidden = severity & HIDDEN != 0;
                 let severity = self::severity(severity & !HIDDEN)?;
                 let call = Call { origin, line: 0, template, is_hidden };
@@ -157,6 +158,22 @@ pub extern "system" fn Java_io_logdrive_Native_countInvalid(
     guard::code(|| {
         handles::with_logger(logger, |logger| AdapterApi::of(logger).refuse_as_invalid())
     })
+}
+
+/// Returns the length of a record's two parts and its key. A negative `key` means that it has none.
+#[inline(always)]
+pub(crate) fn total_length(
+    offset: jint,
+    first: jint,
+    second: jint,
+    key: jint,
+) -> Result<jint, Code> {
+    if offset < 0 || first < 0 || second < 0 {
+        return Err(Code::InvalidArgument);
+    }
+
+    let parts = first.checked_add(second).ok_or(Code::InvalidArgument)?;
+    parts.checked_add(key.max(0)).ok_or(Code::InvalidArgument)
 }
 
 /// Splits the `logger` argument of `Native.log`.

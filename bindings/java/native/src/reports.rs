@@ -84,10 +84,12 @@ pub unsafe extern "system" fn Java_io_logdrive_Native_levels(
                 // JVM does not fork.
                 api.levels().start_threads();
             }
+
             let lowest = Severity::ALL.into_iter().find(|it| client.is_enabled(*it));
             let lowest = lowest.unwrap_or(Severity::Fatal);
             let with_origin = Severity::ALL.into_iter().filter(|it| api.needs_origin(*it));
             let own = api.levels().directives().default_threshold().map_or(0, Threshold::number);
+
             reply.long(lowest as u64).long(with_origin.count() as u64).long(own.into());
             reply.string(&directives);
         })

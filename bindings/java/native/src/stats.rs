@@ -41,6 +41,7 @@ pub(crate) fn lines(snapshot: &Snapshot) -> String {
     let receivers = &snapshot.sender.receivers;
     let connected = receivers.iter().filter(|receiver| receiver.is_connected).count();
     number(&mut text, "receivers_connected", connected as u64);
+
     for (name, figure) in snapshot.figures() {
         line(&mut text, name, figure);
     }

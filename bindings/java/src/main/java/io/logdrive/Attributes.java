@@ -48,6 +48,7 @@ public final class Attributes {
     if (!admits()) {
       return this;
     }
+
     if (cache == null) {
       fields.endString(begin(name), value);
     } else {
@@ -100,6 +101,7 @@ public final class Attributes {
     if (!admits()) {
       return this;
     }
+
     if (value instanceof Number && !Values.isInteger(value)) {
       putDecimal(begin(name), value);
     } else if (nestedBytesMax > 0 && !(value instanceof Number) && Values.isNested(value)) {
@@ -173,16 +175,19 @@ public final class Attributes {
     int before = out.length;
     appendOmitted(out);
     int fieldsEnd = out.length;
+
     if (text == null) {
       out.append(binary, offset, length);
     } else {
       out.append(text);
     }
     int textEnd = out.length;
+
     if (key != null) {
       out.append(key);
     }
     int keyLength = key == null ? Native.NO_KEY : out.length - textEnd;
+
     out.length = before;
     return logger.write(severity, epochNanos, out.bytes, 0, fieldsEnd, textEnd - fieldsEnd, keyLength);
   }
@@ -233,6 +238,7 @@ public final class Attributes {
       fields.endString(field, Texts.of(number));
       return;
     }
+
     Values.endScalar(fields, field, number);
     hasDecimals = true;
     if (decimalTexts == null) {

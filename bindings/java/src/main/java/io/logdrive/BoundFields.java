@@ -24,13 +24,16 @@ final class BoundFields {
   byte[] prependTo(byte[] record, int offset, int fieldsLength, int length) {
     byte[] merged = new byte[encoded.length + length];
     int end = 0;
-    for (int field = 0, next; field < encoded.length; field = next) {
-      next = Fields.next(encoded, field);
+    int field = 0;
+    while (field < encoded.length) {
+      int next = Fields.next(encoded, field);
       if (!isReplaced(field, record, offset, offset + fieldsLength)) {
         System.arraycopy(encoded, field, merged, end, next - field);
         end += next - field;
       }
+      field = next;
     }
+
     System.arraycopy(record, offset, merged, end, length);
     return end == encoded.length ? merged : Arrays.copyOf(merged, end + length);
   }

@@ -18,6 +18,7 @@ public final class Extractor {
       errors.println("usage: java -jar logdrive.jar extract DIRECTORY");
       return 2;
     }
+
     try {
       out.println(NativeLibrary.copyTo(Paths.get(arguments[1])));
       return 0;

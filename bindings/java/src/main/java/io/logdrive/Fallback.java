@@ -44,7 +44,12 @@ final class Fallback {
     this.code = code;
     String url = options.getOrDefault("url", Environment.variable("LOGDRIVE_URL"));
     Matcher memory = MEMORY.matcher(url);
-    memoryTopic = !memory.matches() ? null : memory.group(1).isEmpty() ? "tests" : memory.group(1);
+    if (memory.matches()) {
+      memoryTopic = memory.group(1).isEmpty() ? "tests" : memory.group(1);
+    } else {
+      memoryTopic = null;
+    }
+
     Matcher redact = REDACT.matcher(url);
     String inherited = redact.find() ? redact.group(1) : Environment.variable("LOGDRIVE_REDACT");
     String names =
@@ -60,20 +65,27 @@ final class Fallback {
     if (code == Code.UNAVAILABLE) {
       unavailable++;
     }
+
     Map<String, String> attributes = new LinkedHashMap<>(record.attributes());
     attributes.replaceAll((name, value) -> isRedacted(name) ? Redaction.TEXT : redact(value));
     String text = redact(record.text());
+
     if (memoryTopic != null && records.size() < RECORDS_MAX) {
       String topic = record.topic() == null ? memoryTopic : record.topic();
       records.add(new LoggedRecord(record.severity(), topic, record.key(), text, attributes));
       return;
     }
+
     attributes.remove("event.time_ns");
     String trace = attributes.remove("exception.stacktrace");
+
     StringBuilder line = new StringBuilder().append(Instant.now().truncatedTo(ChronoUnit.MILLIS));
     line.append(' ').append(record.severity()).append(' ').append(text);
     attributes.forEach((name, value) -> line.append(' ').append(name).append('=').append(value));
-    OUT.println(trace == null ? line : line.append(System.lineSeparator()).append(trace.trim()));
+    if (trace != null) {
+      line.append(System.lineSeparator()).append(trace.trim());
+    }
+    OUT.println(line);
   }
 
   synchronized void countInvalid() {

@@ -66,6 +66,7 @@ final class FieldCache {
   private void putAndStore(Fields out, int position, String name, String value) {
     int field = begin(out, position, name);
     out.endString(field, value);
+
     Entry entry = entry(position, name);
     if (entry != null && out.length - field <= FIELD_BYTES_MAX) {
       entry.value = value;

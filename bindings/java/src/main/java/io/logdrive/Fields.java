@@ -37,6 +37,7 @@ final class Fields extends Utf8Buffer {
     int field = length;
     int start = field + HEAD_BYTES;
     length = start;
+
     append(name);
     if (length - start > NAME_BYTES_MAX) {
       length = start + NAME_BYTES_MAX;
@@ -45,8 +46,10 @@ final class Fields extends Utf8Buffer {
         length--;
       }
     }
-    bytes[field] = (byte) (length - start);
-    bytes[field + 1] = (byte) (length - start >> 8);
+
+    int nameLength = length - start;
+    bytes[field] = (byte) nameLength;
+    bytes[field + 1] = (byte) (nameLength >> 8);
     return field;
   }
 
@@ -62,7 +65,8 @@ final class Fields extends Utf8Buffer {
 
   /** Completes a field whose value is everything after its name. */
   void end(int field, int kind) {
-    putInt(field + 2, length - valueStart(field) | kind << KIND_SHIFT);
+    int valueLength = length - valueStart(field);
+    putInt(field + 2, valueLength | (kind << KIND_SHIFT));
   }
 
   void endString(int field, String value) {
@@ -133,13 +137,16 @@ final class Fields extends Utf8Buffer {
       int word = view.getInt(field + 2);
       int value = valueStart(field);
       int size = value + valueLength(word) - field;
+
       copy.reserve(size);
       System.arraycopy(bytes, field, copy.bytes, copy.length, size);
       copy.length += size;
+
+      int copied = copy.length - size;
       if (texts != null && texts[index] != null) {
-        copy.replace(copy.length - size, texts[index]);
+        copy.replace(copied, texts[index]);
       } else if (word >>> KIND_SHIFT == DOUBLE) {
-        copy.replace(copy.length - size, Double.toString(view.getDouble(value)));
+        copy.replace(copied, Double.toString(view.getDouble(value)));
       }
       field += size;
     }
@@ -161,6 +168,6 @@ final class Fields extends Utf8Buffer {
   }
 
   private static int valueLength(int word) {
-    return word & (1 << KIND_SHIFT) - 1;
+    return word & ((1 << KIND_SHIFT) - 1);
   }
 }

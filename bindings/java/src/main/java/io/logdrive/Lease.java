@@ -52,6 +52,7 @@ public final class Lease {
     if (NativeLibrary.failure() != null) {
       return new Lease(0, new Holders(Logdrive.fromEnvironment(options)), stream, warnings);
     }
+
     byte[] name = stream == null ? null : stream.getBytes(StandardCharsets.UTF_8);
     long handle = Logdrive.handleOf(options, (words, error) -> Native.lease(words, name, hasFormatter, header, footer, error));
     try {
@@ -161,9 +162,11 @@ public final class Lease {
     if (handle == 0 || isReleased.getAndSet(true)) {
       return true;
     }
+
     // The client stays open, because the exit status decides whether its recorder is shipped.
     boolean staysOpen = holders.client.hasRecorder() && isShuttingDown();
     Code code = Code.of(staysOpen ? Native.flushUnlessStalled(handle) : Native.release(handle, flushes));
+
     // Before the removal, so that the framework gets the final warnings.
     holders.client.finishIfStopped();
     holders.leases.remove(this);
@@ -213,6 +216,7 @@ public final class Lease {
       if (isReported) {
         return;
       }
+
       Object[] current = leases.toArray();
       if (current.length == 0) {
         WarningPoller.STANDARD_ERROR.accept(warning);

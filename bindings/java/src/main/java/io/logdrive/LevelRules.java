@@ -69,6 +69,7 @@ public final class LevelRules {
       put(request, each.parent);
       put(request, each.parent == null ? 0 : 1, each.effective, each.isChanged ? 1 : 0, each.isOverruled ? 1 : 0);
     }
+
     ByteBuffer reply = Native.reply(Native.decideLevels(request.toByteArray()));
     for (Entry each : loggers) {
       long state = reply.getLong();

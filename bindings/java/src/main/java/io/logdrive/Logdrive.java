@@ -61,6 +61,7 @@ public final class Logdrive {
     if (handle > 0) {
       return handle;
     }
+
     int length = 0;
     while (length < error.length && error[length] != 0) {
       length++;

@@ -57,6 +57,7 @@ public final class LoggedRecord {
     String topic = Native.string(from);
     String key = from.getLong() == 0 ? null : Native.string(from);
     String text = Native.string(from);
+
     Map<String, String> attributes = new LinkedHashMap<>();
     for (long count = from.getLong(); count > 0; count--) {
       attributes.put(Native.string(from), Native.string(from));
@@ -74,7 +75,9 @@ public final class LoggedRecord {
       int lengthAndKind = packed.getInt();
       attributes.put(Native.string(packed, nameLength), Fields.readValue(packed, lengthAndKind));
     }
+
     String text = Native.string(packed, textLength);
-    return new LoggedRecord(severity, topic, keyLength < 0 ? null : Native.string(packed, keyLength), text, attributes);
+    String key = keyLength < 0 ? null : Native.string(packed, keyLength);
+    return new LoggedRecord(severity, topic, key, text, attributes);
   }
 }

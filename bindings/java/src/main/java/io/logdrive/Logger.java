@@ -119,6 +119,7 @@ public final class Logger {
     if ((offset | length) < 0 || length > text.length - offset) {
       return Code.INVALID_ARGUMENT;
     }
+
     int clipped = Math.min(length, 2 * Texts.CLIP_LENGTH);
     if (key == null && attributes == null) {
       return write(severity, 0, text, offset, 0, clipped, Native.NO_KEY);
@@ -134,6 +135,7 @@ public final class Logger {
     if (severity.ordinal() < client.level) {
       return client.whenDisabled;
     }
+
     byte[] bytes = Texts.clip(text).getBytes(StandardCharsets.UTF_8);
     return write(severity, 0, bytes, 0, 0, bytes.length, Native.NO_KEY);
   }
@@ -232,8 +234,12 @@ public final class Logger {
     if (!needsOrigin(severity)) {
       return isEnabled(severity) ? this : null;
     }
+
     int route = scratch.route(this, severity, loggerName, template);
-    return route < 0 ? null : route == 0 ? this : withFlags(route | flags & Native.FROM_ADAPTER);
+    if (route < 0) {
+      return null;
+    }
+    return route == 0 ? this : withRoute(route);
   }
 
   /**
@@ -241,9 +247,12 @@ public final class Logger {
    * application's levels would discard. The flight recorder takes it, or else a temporary level.
    */
   public Logger admitHidden(Severity severity, String loggerName, String template, Attributes scratch) {
-    boolean isWanted = handle != 0 && isEnabled(severity);
-    int route = isWanted ? scratch.route(withFlags(Native.HIDDEN), severity, loggerName, template) : -1;
-    return route <= 0 ? null : withFlags(route | flags & Native.FROM_ADAPTER);
+    if (handle == 0 || !isEnabled(severity)) {
+      return null;
+    }
+
+    int route = scratch.route(withFlags(Native.HIDDEN), severity, loggerName, template);
+    return route <= 0 ? null : withRoute(route);
   }
 
   /**
@@ -265,6 +274,10 @@ public final class Logger {
     return isInside ? Native.route(handle, severity.ordinal() | flags & Native.HIDDEN, bytes, offset, nameLength, length) : 0;
   }
 
+  private Logger withRoute(int route) {
+    return withFlags(route | (flags & Native.FROM_ADAPTER));
+  }
+
   private Logger withFlags(int wanted) {
     Logger[] known = routed;
     for (Logger logger : known) {
@@ -272,6 +285,7 @@ public final class Logger {
         return logger;
       }
     }
+
     synchronized (this) {
       // Another thread may have added it meanwhile.
       if (routed == known) {
@@ -309,10 +323,12 @@ public final class Logger {
     }
     int end = out.length;
     byte[] bytes = out.bytes;
+
     // Native code relies on this check.
     if (offset < 0 || offset > valuesEnd || valuesEnd > contextEnd || contextEnd > end || end > bytes.length) {
       return Code.INVALID_ARGUMENT;
     }
+
     int keyLength = key == null ? Native.NO_KEY : end - contextEnd;
     int bits = severity.ordinal() | flags;
     return Code.of(
@@ -336,9 +352,11 @@ public final class Logger {
     if ((offset | fieldsLength | textLength) < 0 || end > bytes.length) {
       return Code.INVALID_ARGUMENT;
     }
+
     if (bound == BoundFields.NONE) {
       return send(severity, epochNanos, bytes, offset, fieldsLength, textLength, keyLength);
     }
+
     int length = (int) end - offset;
     byte[] merged;
     try {
@@ -347,6 +365,7 @@ public final class Logger {
       countInvalid();
       return Code.INVALID_ARGUMENT;
     }
+
     return send(severity, epochNanos, merged, 0, fieldsLength + merged.length - length, textLength, keyLength);
   }
 

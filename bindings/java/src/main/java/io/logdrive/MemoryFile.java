@@ -43,6 +43,7 @@ final class MemoryFile implements Closeable {
       // It stays open: the dynamic linker would mistake a later library with the same path for this one.
       return new MemoryFile(Paths.get(Memfd.create()), null);
     }
+
     for (Path dir : directories) {
       if (Files.isWritable(dir)) {
         return createInChild(Files.createTempDirectory(dir, "logdrive-"));
@@ -61,6 +62,7 @@ final class MemoryFile implements Closeable {
           OutputStream copy = new FileOutputStream(file.toFile())) {
         NativeLibrary.transfer(bytecode, copy);
       }
+
       Process child = start(classPath);
       try {
         return new MemoryFile(Paths.get(firstLine(child)), child);
@@ -104,6 +106,7 @@ final class MemoryFile implements Closeable {
       Thread.currentThread().interrupt();
       throw new IOException("interrupted while a child JVM started", interrupted);
     }
+
     String line = new BufferedReader(new InputStreamReader(child.getInputStream(), StandardCharsets.UTF_8)).readLine();
     if (line == null || !line.startsWith("/proc/")) {
       throw new IOException("a child JVM could not call memfd_create; it needs the module jdk.incubator.foreign");

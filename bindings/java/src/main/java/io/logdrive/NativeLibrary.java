@@ -82,6 +82,7 @@ final class NativeLibrary {
         Thread.currentThread().interrupt();
       }
     }
+
     if (failure != null) {
       System.err.println(
           isForPlatform()
@@ -115,6 +116,7 @@ final class NativeLibrary {
         return extract(file.toUri().toURL()) == null ? null : refused.toString();
       }
     }
+
     try {
       System.loadLibrary(NAME);
       return null;
@@ -135,6 +137,7 @@ final class NativeLibrary {
     if (bundled == null) {
       throw new IOException("the jar has no " + resource());
     }
+
     Path file = Files.createDirectories(dir).resolve(FILE);
     // A running process may have mapped an earlier file, which therefore must not change.
     Files.deleteIfExists(file);
@@ -167,9 +170,11 @@ final class NativeLibrary {
         }
       }
     }
+
     if (linkerError != null) {
       return "the dynamic linker refused " + source + ": " + linkerError;
     }
+
     if (System.getProperty(DIR_PROPERTY) == null) {
       try (MemoryFile file = MemoryFile.create(directories())) {
         write(source, file.path);
@@ -179,6 +184,7 @@ final class NativeLibrary {
         reasons.add("a file in memory: " + refused);
       }
     }
+
     return "no directory is writable and allows code; run 'java -jar logdrive.jar extract /usr/lib' when you build the"
         + " image, or set -D" + DIR_PROPERTY + ": " + reasons;
   }
@@ -227,6 +233,7 @@ final class NativeLibrary {
       try (OutputStream file = new FileOutputStream(copy.toFile())) {
         transfer(new CheckedInputStream(library, checksum), file);
       }
+
       String property = COPIES_PROPERTY + Files.size(copy) + "." + checksum.getValue();
       List<String> copies = new ArrayList<>(Arrays.asList(System.getProperty(property, "").split(File.pathSeparator)));
       copies.remove("");
@@ -235,9 +242,11 @@ final class NativeLibrary {
           return;
         }
       }
+
       System.load(copy.toAbsolutePath().toString());
       copies.add(0, copy.toAbsolutePath().toString());
-      System.setProperty(property, String.join(File.pathSeparator, copies.subList(0, Math.min(copies.size(), COPIES_MAX))));
+      List<String> latest = copies.subList(0, Math.min(copies.size(), COPIES_MAX));
+      System.setProperty(property, String.join(File.pathSeparator, latest));
     } finally {
       // The mapping keeps the file's bytes.
       Files.deleteIfExists(copy);

@@ -37,6 +37,7 @@ final class PollingThread {
         current = null;
       }
     }
+
     if (ended != null) {
       ended.stop();
     }
@@ -50,6 +51,7 @@ final class PollingThread {
     } catch (SecurityException denied) {
       // The inherited loader works too, but is retained for longer.
     }
+
     try {
       thread.start();
       return true;
@@ -77,7 +79,9 @@ final class PollingThread {
       }
     } catch (InterruptedException shuttingDown) {
       synchronized (POLLERS) {
-        current = current == this ? null : current;
+        if (current == this) {
+          current = null;
+        }
       }
     }
   }
@@ -87,6 +91,7 @@ final class PollingThread {
     synchronized (POLLERS) {
       pollers = POLLERS.toArray(new WarningPoller[0]);
     }
+
     for (WarningPoller poller : pollers) {
       try {
         poller.run();

@@ -37,6 +37,7 @@ public final class Stats {
         numbers.put(line.substring(0, space), Long.parseUnsignedLong(line.substring(space + 1)));
       }
     }
+
     instance = lines[0];
     values = Collections.unmodifiableMap(numbers);
     texts = Collections.unmodifiableMap(sentences);

@@ -12,7 +12,8 @@ final class UncaughtExceptions implements Thread.UncaughtExceptionHandler {
   private UncaughtExceptions() {}
 
   static synchronized void watch() {
-    if (clients++ == 0) {
+    clients++;
+    if (clients == 1) {
       installed = new UncaughtExceptions();
       install(installed);
     }
@@ -20,7 +21,8 @@ final class UncaughtExceptions implements Thread.UncaughtExceptionHandler {
 
   /** The handler would keep the classes of an undeployed application loaded. */
   static synchronized void unwatch() {
-    if (--clients == 0 && Thread.getDefaultUncaughtExceptionHandler() == installed) {
+    clients--;
+    if (clients == 0 && Thread.getDefaultUncaughtExceptionHandler() == installed) {
       install(installed.previous);
     }
   }

@@ -54,11 +54,14 @@ class Utf8Buffer {
         bits |= next;
         to[at + read] = (byte) next;
       }
-      if (bits < 0x80) {
+
+      boolean isAscii = bits < 0x80;
+      if (isAscii) {
         length = at + chars;
         return;
       }
     }
+
     appendLong(text);
   }
 
@@ -108,6 +111,7 @@ class Utf8Buffer {
     if (output == null || output.array() != bytes) {
       output = ByteBuffer.wrap(bytes);
     }
+
     input.clear().limit(chars);
     output.position(length);
     encoder.reset().encode(input, output, true);

@@ -77,7 +77,9 @@ final class Values {
       out.end(field, Fields.BYTES);
     } else {
       String text = Texts.of(value);
-      if (!(value instanceof Number && text.length() <= NUMBER_CHARS_MAX && endDecimal(out, field, text))) {
+      boolean mayBeDecimal = value instanceof Number && text.length() <= NUMBER_CHARS_MAX;
+      boolean isWritten = mayBeDecimal && endDecimal(out, field, text);
+      if (!isWritten) {
         out.endString(field, text);
       }
     }
@@ -95,6 +97,7 @@ final class Values {
     } catch (NumberFormatException notDecimal) {
       return false;
     }
+
     if (decimal.scale() == 0) {
       BigInteger integer = decimal.unscaledValue();
       boolean isSigned = integer.bitLength() < Long.SIZE;
@@ -104,6 +107,7 @@ final class Values {
       }
       return fits;
     }
+
     double rounded = Double.parseDouble(text);
     boolean fits = Double.isFinite(rounded) && BigDecimal.valueOf(rounded).compareTo(decimal) == 0;
     if (fits) {
@@ -115,9 +119,11 @@ final class Values {
   private void container(int field, Object value, int depth) {
     boolean isMap = value instanceof Map;
     ancestors[depth] = value;
+
     int completed = out.length;
     try {
-      for (Iterator<?> members = members(value); !isFull && members.hasNext(); completed = out.length) {
+      Iterator<?> members = members(value);
+      while (!isFull && members.hasNext()) {
         Object member = members.next();
         int inner = out.begin(isMap ? Texts.of(((Map.Entry<?, ?>) member).getKey()) : "");
         if (out.length + Long.BYTES > limit) {
@@ -126,11 +132,13 @@ final class Values {
         } else {
           member(inner, isMap ? ((Map.Entry<?, ?>) member).getValue() : member, depth + 1);
         }
+        completed = out.length;
       }
     } catch (Throwable thrown) {
       // A concurrent modification or an unloaded lazy collection. The type must not change.
       truncate(completed, isMap, Texts.named(value, thrown));
     }
+
     out.end(field, isMap ? Fields.MAP : Fields.ARRAY);
   }
 

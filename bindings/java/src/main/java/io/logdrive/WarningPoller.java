@@ -53,6 +53,7 @@ final class WarningPoller {
   void stop() {
     isStopped = true;
     PollingThread.remove(this);
+
     try {
       if (running.tryLock(PollingThread.INTERVAL_MILLIS, TimeUnit.MILLISECONDS)) {
         running.unlock();
@@ -60,6 +61,7 @@ final class WarningPoller {
     } catch (InterruptedException interrupted) {
       Thread.currentThread().interrupt();
     }
+
     poll();
   }
 

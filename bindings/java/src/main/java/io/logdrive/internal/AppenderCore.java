@@ -161,10 +161,12 @@ public final class AppenderCore {
       all.put("url", url);
     }
     all.putAll(options);
+
     boolean isInUrl = (url + Environment.variable("LOGDRIVE_URL")).contains("record.truncate=");
     if (!isInUrl && Environment.variable("LOGDRIVE_RECORD_TRUNCATE").isEmpty()) {
       all.putIfAbsent("record.truncate", "true");
     }
+
     Margins known = margins == null ? Margins.UNKNOWN : margins;
     String topic = stream == null || stream.isEmpty() ? null : stream;
     Lease lease = Lease.take(all, topic, margins != null, known.header(warnings), known.footer(warnings), warnings);
@@ -221,9 +223,14 @@ public final class AppenderCore {
               ? logger.admitHidden(severity, loggerName, site, buffer.attributes)
               : logger.admit(severity, loggerName, site, buffer.attributes);
     }
-    if (admitted == null || admitted == logger) {
-      return admitted == null ? null : this;
+
+    if (admitted == null) {
+      return null;
     }
+    if (admitted == logger) {
+      return this;
+    }
+
     AppenderCore known = routed.get(admitted);
     return known != null ? known : routed.computeIfAbsent(admitted, absent -> new AppenderCore(this, absent, site, statement));
   }
@@ -297,6 +304,7 @@ public final class AppenderCore {
       logger.countInvalid();
       return Code.INVALID_ARGUMENT;
     }
+
     byte[] text = client.writesLines() ? inUtf8(encoded, charset == null ? guessCharset(encoded) : charset) : encoded;
     String terminator = terminator(text);
     if (text != encoded) {
@@ -304,6 +312,7 @@ public final class AppenderCore {
     } else if (client.writesLines()) {
       attributes.markAsLine(terminator);
     }
+
     if (context != null) {
       attributes.beginContext();
       context.forEach(attributes::put);
@@ -371,6 +380,7 @@ public final class AppenderCore {
     if (lease.release(true)) {
       return null;
     }
+
     List<String> outages = new ArrayList<>();
     for (DestinationHealth destination : client.health()) {
       for (Problem problem : destination.problems()) {

@@ -33,6 +33,7 @@ public final class Captions {
     if (template == null || template.equals(ANY_MESSAGE)) {
       return ANY_MESSAGE;
     }
+
     boolean hasEntered = false;
     for (StackTraceElement frame : new Throwable().getStackTrace()) {
       hasEntered |= ENTRY_CLASSES.contains(frame.getClassName());

@@ -119,6 +119,7 @@ public abstract class FrameworkLevels {
     if (inherited.isEmpty() && recorder().equals(OFF)) {
       return;
     }
+
     Object owner = contextSource.get();
     context = owner;
     synchronized (ACTIVE) {
@@ -133,12 +134,14 @@ public abstract class FrameworkLevels {
       inherited = "";
       isReloaded = false;
     }
+
     String finding = change(isReloaded ? "" : directives, true);
     Object owner = context;
     if (owner == null || directives.isEmpty()) {
       lease.reportObstacle(isReloaded ? RELOADED : finding);
       return;
     }
+
     Map<String, String> rules = new LevelRules(Collections.singleton(directives)).levels;
     Collection<String> names = loggerNames(owner);
     String obstacle = isReloaded ? RELOADED : finding;
@@ -146,6 +149,7 @@ public abstract class FrameworkLevels {
       obstacle = obstacle(owner, lowest(rules));
     }
     lease.reportObstacle(obstacle == null ? unreachable(owner, rules, names) : obstacle);
+
     lease.noteLogger("root");
     lease.noteLogger("ROOT");
     for (String rule : rules.keySet()) {
@@ -185,26 +189,33 @@ public abstract class FrameworkLevels {
     Object owner = context;
     if (owner == null && isNeeded) {
       // Outside the lock, because a framework may take its own.
-      context = owner = contextSource.get();
+      owner = contextSource.get();
+      context = owner;
     }
     if (owner == null) {
       return null;
     }
+
     synchronized (outerLock(owner)) {
       synchronized (ACTIVE) {
         // A temporary level is not the application's.
         if (!ACTIVE.containsKey(owner)) {
           isExplicit = !recorder().equals(OFF) && LevelRules.isRecorderExplicit(lease, enables(owner, recorder()));
         }
+
         String overruled = update(owner, isClosed ? "" : directives, isPoll);
         String missed = capture(owner, isClosed || isExplicit ? OFF : recorder());
         if (!isNeeded) {
           context = null;
         }
+
         if (directives.isEmpty()) {
           return missed;
         }
-        return overruled == null ? null : "the application has since set the level of " + (overruled.isEmpty() ? "root" : overruled) + REMEDY;
+        if (overruled == null) {
+          return null;
+        }
+        return "the application has since set the level of " + (overruled.isEmpty() ? "root" : overruled) + REMEDY;
       }
     }
   }
@@ -214,6 +225,7 @@ public abstract class FrameworkLevels {
     if (directives.isEmpty() && !ACTIVE.containsKey(owner)) {
       return null;
     }
+
     Overrides overrides = ACTIVE.computeIfAbsent(owner, unused -> new Overrides(loggers(owner)));
     if (directives.isEmpty()) {
       overrides.directives.remove(this);
@@ -226,6 +238,7 @@ public abstract class FrameworkLevels {
     if (overrides.directives.isEmpty()) {
       ACTIVE.remove(owner);
     }
+
     LevelRules rules = new LevelRules(overrides.directives.values());
     boolean isNew = !rules.levels.equals(overrides.polled);
     if (isPoll) {

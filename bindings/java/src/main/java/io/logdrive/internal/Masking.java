@@ -115,6 +115,7 @@ public final class Masking {
     if (value instanceof Map) {
       return entries(path + ".", (Map<?, ?>) value, depth + 1);
     }
+
     boolean isArray = value instanceof Object[];
     List<Object> elements = Arrays.asList(isArray ? (Object[]) value : ((Collection<?>) value).toArray());
     List<Object> masked = each(elements, element -> field(path, element, depth + 1));

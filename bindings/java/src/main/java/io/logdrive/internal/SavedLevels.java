@@ -59,10 +59,11 @@ public abstract class SavedLevels<T, L> {
 
   /** See {@link FrameworkLevels.Loggers#override}. No two names may stand for one logger. */
   public final String override(Map<String, T> loggers, LevelRules rules, boolean mayRaise, boolean isNew) {
-    saved.entrySet().removeIf(entry -> !loggers.containsKey(entry.getKey()) || loggers.get(entry.getKey()) != entry.getValue().logger.get());
+    saved.entrySet().removeIf(entry -> isGone(entry.getKey(), entry.getValue(), loggers));
     loggers.forEach(this::observe);
     saved.forEach((name, entry) -> describe(entry, name, entry.own));
     rules.decide(saved.values(), scale, mayRaise, isNew);
+
     String overruled = null;
     for (Saved entry : saved.values()) {
       L wanted = byNumber.getOrDefault(entry.temporary, entry.own);
@@ -75,6 +76,10 @@ public abstract class SavedLevels<T, L> {
       }
     }
     return overruled;
+  }
+
+  private boolean isGone(String name, Saved entry, Map<String, T> loggers) {
+    return !loggers.containsKey(name) || loggers.get(name) != entry.logger.get();
   }
 
   private void observe(String name, T logger) {
@@ -103,6 +108,7 @@ public abstract class SavedLevels<T, L> {
   private void describe(LevelRules.Entry entry, String name, L own) {
     entry.name = name;
     entry.parent = own == null ? existingAncestor(name) : null;
+
     L level = own;
     while (level == null && !name.equals(ROOT)) {
       name = existingAncestor(name);

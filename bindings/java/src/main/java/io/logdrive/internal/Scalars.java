@@ -39,7 +39,8 @@ public final class Scalars {
             if (Throwable.class.isAssignableFrom(type)) {
               return ThrownChain.inherits(type, NullPointerException.class, THROWABLE_METHODS);
             }
-            return CLASSES.contains(type) || Enum.class.isAssignableFrom(type) && type.getMethod("toString").getDeclaringClass() == Enum.class;
+            boolean isPlainEnum = Enum.class.isAssignableFrom(type) && type.getMethod("toString").getDeclaringClass() == Enum.class;
+            return isPlainEnum || CLASSES.contains(type);
           } catch (NoSuchMethodException | SecurityException | LinkageError unknown) {
             return false;
           }

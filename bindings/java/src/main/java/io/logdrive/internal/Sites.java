@@ -60,10 +60,11 @@ final class Sites<T> {
     OfLogger logger = loggers.get(name);
     if (logger == null) {
       if (count.get() >= COUNT_MAX) {
-        return other == null ? other = factory.apply(new Statement("", null), Captions.ANY_MESSAGE) : other;
+        return other();
       }
       logger = loggers.computeIfAbsent(name, OfLogger::new);
     }
+
     if (template == null || template.isEmpty() || template.length() > CHARS_MAX) {
       return logger.any;
     }
@@ -71,12 +72,21 @@ final class Sites<T> {
     return known != null ? known : add(logger, name, template, isMasked, mayBeLimited);
   }
 
+  private T other() {
+    if (other == null) {
+      other = factory.apply(new Statement("", null), Captions.ANY_MESSAGE);
+    }
+    return other;
+  }
+
   private T add(OfLogger logger, String name, String template, boolean isMasked, boolean mayBeLimited) {
     if (count.get() >= COUNT_MAX) {
       return logger.any;
     }
-    int slot = template.hashCode() & RECENT - 1;
-    boolean isConstant = logger.recent[slot] == template || logger.byTemplate.size() < TRUSTED_MAX && hasPlaceholder(template);
+
+    int slot = template.hashCode() & (RECENT - 1);
+    boolean isRepeated = logger.recent[slot] == template;
+    boolean isConstant = isRepeated || (logger.byTemplate.size() < TRUSTED_MAX && hasPlaceholder(template));
     if (!isConstant && mayBeLimited) {
       isConstant = checkIsLiteral(template);
     }
@@ -84,6 +94,7 @@ final class Sites<T> {
       logger.recent[slot] = template;
       return logger.any;
     }
+
     count.incrementAndGet();
     T site = factory.apply(new Statement(name, template), isMasked ? masked(template) : template);
     logger.byTemplate.put(template, site);

@@ -66,6 +66,7 @@ public final class StackTraces {
     if (trace.append(thrown, "", "", new StackTraceElement[0])) {
       return trace.out.toString();
     }
+
     StringWriter text = new StringWriter();
     thrown.printStackTrace(new PrintWriter(text, true));
     return text.toString();
@@ -76,6 +77,7 @@ public final class StackTraces {
     if (!IS_STANDARD.get(thrown.getClass()) || !printed.add(thrown)) {
       return false;
     }
+
     out.append(indent).append(caption).append(thrown).append(NEWLINE);
     StackTraceElement[] frames = thrown.getStackTrace();
     int common = commonFrames(frames, enclosing);
@@ -85,6 +87,7 @@ public final class StackTraces {
     if (common > 0) {
       out.append(indent).append("\t... ").append(common).append(" more").append(NEWLINE);
     }
+
     for (Throwable suppressed : thrown.getSuppressed()) {
       if (!append(suppressed, indent + "\t", "Suppressed: ", frames)) {
         return false;
@@ -104,7 +107,7 @@ public final class StackTraces {
   }
 
   private static String line(StackTraceElement element) {
-    int slot = element.hashCode() & FRAMES_MAX - 1;
+    int slot = element.hashCode() & (FRAMES_MAX - 1);
     Frame frame = FRAMES[slot];
     if (frame == null || !frame.element.equals(element)) {
       frame = new Frame(element);

@@ -50,6 +50,7 @@ final class Trace {
       if (found < 0 || !printed.startsWith(message + System.lineSeparator(), gap)) {
         return null;
       }
+
       texts.add(printed.substring(start, gap));
       start = gap + message.length();
     }
@@ -78,12 +79,14 @@ final class Trace {
       if (at > 0) {
         out.value(first + at - 1);
       }
+
       if (piece.text != null) {
         out.text(piece.text);
       } else if (piece.value == null) {
         out.shared(piece.id);
       } else {
-        out.value(unshared++);
+        out.value(unshared);
+        unshared++;
       }
     }
     out.text(terminator);

@@ -47,13 +47,15 @@ final class Traces<E> {
     if (trace != null) {
       return trace.orElse(null);
     }
+
     int hash = chain.structure.hashCode();
-    int slot = hash & SEEN_MAX - 1;
+    int slot = hash & (SEEN_MAX - 1);
     // Logback prints a missing message as "null", which would pass for the place of such a message.
     if (seen[slot] != hash || known.size() >= COUNT_MAX || chain.messages.contains("null")) {
       seen[slot] = hash;
       return null;
     }
+
     String printed = printer.apply(event);
     Trace added = printed.length() > CHARS_MAX ? null : Trace.of(chain, printed, charset);
     known.putIfAbsent(chain.structure, Optional.ofNullable(added));

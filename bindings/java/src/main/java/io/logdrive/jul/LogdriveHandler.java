@@ -69,36 +69,45 @@ public final class LogdriveHandler extends Handler {
   /** Creates a handler from the log manager's properties. */
   public LogdriveHandler() {
     LogManager manager = LogManager.getLogManager();
-    String prefix = LogdriveHandler.class.getName() + ".";
     try {
-      url = manager.getProperty(prefix + "url");
-      stream = manager.getProperty(prefix + "stream");
-      options = parse(manager.getProperty(prefix + "options"));
-      threadName = isTrue(manager.getProperty(prefix + "threadName"));
-      location = isTrue(manager.getProperty(prefix + "location"));
-      String level = manager.getProperty(prefix + "level");
-      if (level != null) {
-        setLevel(Level.parse(level.trim()));
-      }
-      String filter = manager.getProperty(prefix + "filter");
-      if (filter != null) {
-        setFilter((Filter) instance(filter));
-      }
-      String formatter = manager.getProperty(prefix + "formatter");
-      if (formatter != null) {
-        setFormatter((Formatter) instance(formatter));
-      }
-      String encoding = manager.getProperty(prefix + "encoding");
-      if (encoding != null) {
-        setEncoding(encoding.trim());
-      }
+      configure(manager);
       isPending = true;
     } catch (ReflectiveOperationException | UnsupportedEncodingException | RuntimeException refused) {
       reportRefusal(refused);
     }
+
     if (url != null || !Environment.variable("LOGDRIVE_URL").isEmpty()) {
       JulLevels.recreateHandlersAfterReload(manager);
       core();
+    }
+  }
+
+  private void configure(LogManager manager) throws ReflectiveOperationException, UnsupportedEncodingException {
+    String prefix = LogdriveHandler.class.getName() + ".";
+    url = manager.getProperty(prefix + "url");
+    stream = manager.getProperty(prefix + "stream");
+    options = parse(manager.getProperty(prefix + "options"));
+    threadName = isTrue(manager.getProperty(prefix + "threadName"));
+    location = isTrue(manager.getProperty(prefix + "location"));
+
+    String level = manager.getProperty(prefix + "level");
+    if (level != null) {
+      setLevel(Level.parse(level.trim()));
+    }
+
+    String filter = manager.getProperty(prefix + "filter");
+    if (filter != null) {
+      setFilter((Filter) instance(filter));
+    }
+
+    String formatter = manager.getProperty(prefix + "formatter");
+    if (formatter != null) {
+      setFormatter((Formatter) instance(formatter));
+    }
+
+    String encoding = manager.getProperty(prefix + "encoding");
+    if (encoding != null) {
+      setEncoding(encoding.trim());
     }
   }
 
@@ -166,6 +175,7 @@ public final class LogdriveHandler extends Handler {
     if (open != null) {
       return open;
     }
+
     synchronized (lifecycle) {
       if (isPending) {
         isPending = false;
@@ -210,6 +220,7 @@ public final class LogdriveHandler extends Handler {
     if (open == null || !isLoggable(record)) {
       return;
     }
+
     Severity severity = severity(record.getLevel());
     Formatter formatter = getFormatter();
     beginLines(open);
@@ -217,6 +228,7 @@ public final class LogdriveHandler extends Handler {
     if (open == null) {
       return;
     }
+
     long time = AppenderCore.nanos(RecordTime.of(record));
     try (EventBuffer buffer = open.buffer(time)) {
       JbossRecord jboss = JbossRecord.readerOf(record);
@@ -322,6 +334,7 @@ public final class LogdriveHandler extends Handler {
       throws ReflectiveOperationException {
     attributes.put("logger", record.getLoggerName());
     attributes.put("thread.id", record.getThreadID());
+
     boolean sendsThread = threadName || core.client().showsThread();
     if (sendsThread && jboss != null) {
       attributes.put("thread", jboss.threadName(record));
@@ -330,12 +343,14 @@ public final class LogdriveHandler extends Handler {
       attributes.put("thread", Thread.currentThread().getName());
     }
     AppenderCore.time(attributes, time);
+
     boolean sendsLocation = location || core.client().showsLocation();
     if (sendsLocation && jboss != null) {
       jboss.putLocation(record, attributes);
     } else if (sendsLocation) {
       AppenderCore.location(attributes, record.getSourceClassName(), record.getSourceMethodName(), null, 0);
     }
+
     if (record.getLevel().getClass() != Level.class) {
       core.levelName(attributes, record.getLevel().getName());
     }

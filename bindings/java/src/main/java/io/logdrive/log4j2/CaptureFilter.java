@@ -66,6 +66,7 @@ final class CaptureFilter extends AbstractFilter {
       install(Level.OFF);
       return level == Level.OFF ? null : unrecordedAppender(foreignCode);
     }
+
     boolean isUseful = false;
     String missed = null;
     for (LoggerConfig logger : dispatch.loggers()) {
@@ -78,11 +79,16 @@ final class CaptureFilter extends AbstractFilter {
         missed = unrecordedAppender("which is behind another");
       }
     }
-    install(isUseful || mayBeAttached && missed == null ? level : Level.OFF);
+
+    boolean mayBecomeUseful = mayBeAttached && missed == null;
+    install(isUseful || mayBecomeUseful ? level : Level.OFF);
+
     if (!isUseful) {
       return missed == null ? unrecordedAppender("which is behind another") : missed;
     }
-    missed = missed == null ? skipped : missed;
+    if (missed == null) {
+      missed = skipped;
+    }
     if (!enablesBuilders()) {
       return missed;
     }
@@ -160,9 +166,14 @@ final class CaptureFilter extends AbstractFilter {
   }
 
   private boolean isRecorded(Logger logger, Level level) {
-    if (logger == null || level == null || !level.isMoreSpecificThan(lowest) || level.isMoreSpecificThan(logger.getLevel())) {
+    if (logger == null || level == null) {
       return false;
     }
+    boolean isHidden = level.isMoreSpecificThan(lowest) && !level.isMoreSpecificThan(logger.getLevel());
+    if (!isHidden) {
+      return false;
+    }
+
     LoggerConfig start = logger.get();
     // A logger that the application has set above INFO is meant to be quiet.
     boolean isQuiet = logger.getLevel().isMoreSpecificThan(start.getParent() == null ? Level.OFF : Level.WARN);
@@ -170,6 +181,7 @@ final class CaptureFilter extends AbstractFilter {
     if (holder == null || !isLast() || !appender.isStarted()) {
       return false;
     }
+
     String obstacle = Dispatch.obstacle(logger);
     if (obstacle != null && skipped == null) {
       skipped = unrecordedLogger(logger.getName(), obstacle);
@@ -181,8 +193,12 @@ final class CaptureFilter extends AbstractFilter {
     if (!Plugins.isStock(start.getClass())) {
       return null;
     }
-    Optional<LoggerConfig> known = holders.get(start);
-    return (known != null ? known : holders.computeIfAbsent(start, absent -> Optional.ofNullable(dispatch.holder(start)))).orElse(null);
+
+    Optional<LoggerConfig> holder = holders.get(start);
+    if (holder == null) {
+      holder = holders.computeIfAbsent(start, absent -> Optional.ofNullable(dispatch.holder(start)));
+    }
+    return holder.orElse(null);
   }
 
   private void record(Logger logger, Level level, Marker marker, String format, Object[] parameters, Throwable thrown) {
@@ -213,6 +229,7 @@ final class CaptureFilter extends AbstractFilter {
     if (!hasObjects[0]) {
       return event;
     }
+
     StringMap scalars = new SortedArrayStringMap();
     event.getContextData().forEach((key, value) -> scalars.putValue(key, Scalars.of(value)));
     return event.asBuilder().setContextData(scalars).build();

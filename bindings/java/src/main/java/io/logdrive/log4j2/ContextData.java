@@ -39,6 +39,7 @@ final class ContextData {
     int size = context.size();
     boolean mayMatch = size == entries.size();
     entries.clear();
+
     if (context instanceof IndexedReadOnlyStringMap) {
       // In the garbage-free map, a lookup by key is a binary search.
       IndexedReadOnlyStringMap indexed = (IndexedReadOnlyStringMap) context;
@@ -47,6 +48,7 @@ final class ContextData {
       }
       return entries.isWhole();
     }
+
     for (int at = 0; mayMatch && at < size && entries.isWhole(); at++) {
       entries.accept(entries.name(at), context.getValue(entries.name(at)));
     }

@@ -95,6 +95,7 @@ final class Dispatch {
     if (!Plugins.isStock(start.getLogEventFactory().getClass())) {
       return "which has the event factory " + start.getLogEventFactory().getClass().getName();
     }
+
     for (LoggerConfig each = start; each != holder.getParent(); each = each.getParent()) {
       if (!Plugins.isStock(each.getClass())) {
         return "whose events pass " + each.getClass().getName();
@@ -103,6 +104,7 @@ final class Dispatch {
         return passing(each.getFilter());
       }
     }
+
     for (AppenderRef each : holder.getAppenderRefs()) {
       if (each.getRef().equals(appender.getName()) && (!passes(each, level) || mayDeny(each.getFilter(), level))) {
         return "whose AppenderRef '" + appender.getName() + "' has a level or a filter";

@@ -49,6 +49,7 @@ final class Log4jLevels extends FrameworkLevels {
     if (hides(appender.getFilter(), level)) {
       return "the ThresholdFilter of its appender '" + appender.getName() + "' hides it; set the level on the logger instead";
     }
+
     boolean isHidden = false;
     for (LoggerConfig logger : ((Configuration) context).getLoggers().values()) {
       for (AppenderRef each : logger.getAppenderRefs()) {

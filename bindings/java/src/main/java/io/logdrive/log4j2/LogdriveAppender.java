@@ -111,33 +111,58 @@ public final class LogdriveAppender extends AbstractAppender {
     if (core == null) {
       return Code.OK;
     }
+
     Object keyValue = mdcKey == null ? null : event.getContextData().getValue(mdcKey);
     String key = keyValue == null ? null : Texts.of(keyValue);
     Instant instant = event.getInstant();
     long time = AppenderCore.nanos(instant.getEpochSecond(), instant.getNanoOfSecond());
     try (EventBuffer buffer = core.buffer(time)) {
       buffer.traceIds.read(core.client(), Events.READER, event, layout != null);
-
-      if (layout == null) {
-        Code code = time > 0 && isPlain(event, buffer) ? records.log(core, severity, key, event, Messages.unformatted(event), buffer) : null;
-        return code != null ? code : log(event, severity, key, describe(event, time, core, buffer), core, buffer.text);
-      }
-      Map<String, String> context = core.hasRecorder() ? event.getContextData().toMap() : null;
-      Masking masking = Masking.of(core.client());
-      LogEvent shown = masking == null ? event : MaskedEvent.of(event, masking);
-      boolean isSearched = masking != null && masking.searchesOutput();
-      Code code = time > 0 && line != null && !isSearched ? line.log(core, severity, key, shown, Messages.unformatted(shown), buffer, context) : null;
-      if (code != null) {
-        return code;
-      }
-      Charset charset = layout instanceof StringLayout ? ((StringLayout) layout).getCharset() : null;
-      byte[] output = layout.toByteArray(shown);
-      return core.log(severity, key, isSearched ? masking.finish(output, charset) : output, charset, buffer.withTraceIds(), context);
+      return layout == null ? logFields(core, severity, key, event, time, buffer) : logLine(core, severity, key, event, time, buffer);
     } catch (RuntimeException | Error defect) {
       // Log4j reports it, according to ignoreExceptions.
       core.countFailure();
       throw defect;
     }
+  }
+
+  /** Logs the message and its attributes, as a composed record if possible. */
+  private Code logFields(AppenderCore core, Severity severity, String key, LogEvent event, long time, EventBuffer buffer) {
+    if (time > 0 && isPlain(event, buffer)) {
+      Code code = records.log(core, severity, key, event, Messages.unformatted(event), buffer);
+      if (code != null) {
+        return code;
+      }
+    }
+
+    Attributes attributes = describe(event, time, core, buffer);
+    Message message = event.getMessage();
+    CharSequence text = Messages.text(message, buffer.text);
+    Messages.putLoggedMap(message, text, attributes);
+    return core.log(severity, key, text, attributes);
+  }
+
+  /** Logs the layout's output, through its translation if possible. */
+  private Code logLine(AppenderCore core, Severity severity, String key, LogEvent event, long time, EventBuffer buffer) {
+    Map<String, String> context = core.hasRecorder() ? event.getContextData().toMap() : null;
+    Masking masking = Masking.of(core.client());
+    LogEvent shown = masking == null ? event : MaskedEvent.of(event, masking);
+    boolean isSearched = masking != null && masking.searchesOutput();
+
+    if (time > 0 && line != null && !isSearched) {
+      Code code = line.log(core, severity, key, shown, Messages.unformatted(shown), buffer, context);
+      if (code != null) {
+        return code;
+      }
+    }
+
+    Layout<? extends Serializable> layout = getLayout();
+    Charset charset = layout instanceof StringLayout ? ((StringLayout) layout).getCharset() : null;
+    byte[] output = layout.toByteArray(shown);
+    if (isSearched) {
+      output = masking.finish(output, charset);
+    }
+    return core.log(severity, key, output, charset, buffer.withTraceIds(), context);
   }
 
   /** Returns whether {@link Records} sends all that {@link #describe} would. If so, the buffer has the event's context. */
@@ -153,14 +178,6 @@ public final class LogdriveAppender extends AbstractAppender {
 
   private static boolean isStandard(Level level) {
     return level.name().equals(level.getStandardLevel().name());
-  }
-
-  private static Code log(
-      LogEvent event, Severity severity, String key, Attributes attributes, AppenderCore core, StringBuilder buffer) {
-    Message message = event.getMessage();
-    CharSequence text = Messages.text(message, buffer);
-    Messages.putLoggedMap(message, text, attributes);
-    return core.log(severity, key, text, attributes);
   }
 
   private static Margins marginsOf(Layout<? extends Serializable> layout) {
@@ -204,12 +221,14 @@ public final class LogdriveAppender extends AbstractAppender {
     Attributes attributes = buffer.attributes;
     attributes.put("logger", event.getLoggerName());
     attributes.put("thread", Events.READER.threadName(event));
+
     Message message = event.getMessage();
     // Of an object the format is its text, made once more.
     if (core.sendsTemplates() && !(message instanceof ObjectMessage) && !Messages.isMasked(message)) {
       AppenderCore.template(attributes, message.getFormat(), Messages.parameterCount(message));
     }
     AppenderCore.time(attributes, time);
+
     Level level = event.getLevel();
     if (!isStandard(level)) {
       core.levelName(attributes, level.name());
@@ -217,6 +236,7 @@ public final class LogdriveAppender extends AbstractAppender {
     if (location || core.client().showsLocation()) {
       AppenderCore.location(attributes, event.getSource());
     }
+
     // Before the context, which can exceed the attribute limit.
     if (event.getThrown() != null) {
       AppenderCore.exception(attributes, event.getThrown());
@@ -284,11 +304,13 @@ public final class LogdriveAppender extends AbstractAppender {
         LOGGER.error("appender '{}' cannot start: {}", getName(), mismatch);
         return null;
       }
+
       Map<String, String> options = new TreeMap<>();
       Property[] properties = getPropertyArray() == null ? Property.EMPTY_ARRAY : getPropertyArray();
       for (Property property : properties) {
         options.put(property.getName(), property.getValue());
       }
+
       try {
         LogdriveManager manager = LogdriveManager.of(url, options, stream, marginsOf(getLayout()));
         LogdriveAppender appender = new LogdriveAppender(this, manager);

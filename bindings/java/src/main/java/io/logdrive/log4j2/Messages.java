@@ -147,6 +147,7 @@ final class Messages {
     if (text == null || text.length() == 0 || text.charAt(0) != '{') {
       return null;
     }
+
     try {
       Object[] parameters = parameterCount(message) == 1 ? message.getParameters() : null;
       if (parameters != null && parameters[0] instanceof Map && !hasTemplate(message, text)) {

@@ -52,6 +52,7 @@ final class Patterns {
     if (layout == null || Plugins.foreignCode(layout, configuration) != null) {
       return null;
     }
+
     PatternLayout given = (PatternLayout) layout;
     String pattern = given.getConversionPattern();
     try {
@@ -60,9 +61,13 @@ final class Patterns {
       if (formatters == null) {
         return null;
       }
+
       List<Segment<LogEvent>> segments = new ArrayList<>();
-      formatters.forEach(formatter -> segments.add(segment(formatter)));
-      return Line.of(Events.READER, segments, given.getCharset(), NESTED.matcher(pattern).find() ? null : printer(formatters));
+      for (PatternFormatter formatter : formatters) {
+        segments.add(segment(formatter));
+      }
+      boolean isNested = NESTED.matcher(pattern).find();
+      return Line.of(Events.READER, segments, given.getCharset(), isNested ? null : printer(formatters));
     } catch (RuntimeException | LinkageError otherVersion) {
       return null;
     }
@@ -82,9 +87,11 @@ final class Patterns {
     for (Level level : Level.values()) {
       probes.add(probe(0).setLevel(level).build());
     }
+
     Throwable thrown = new Throwable();
     thrown.setStackTrace(new StackTraceElement[0]);
     probes.add(probe(0).setThrown(thrown).build());
+
     for (boolean writesExceptions : new boolean[] {true, false}) {
       for (boolean disablesAnsi : new boolean[] {false, true}) {
         List<PatternFormatter> formatters =
@@ -101,7 +108,12 @@ final class Patterns {
     MutableInstant instant = new MutableInstant();
     instant.initFromEpochMilli(1, nanoOfMilli);
     StackTraceElement source = new StackTraceElement("a.B", "c", "B.java", 1);
-    return Log4jLogEvent.newBuilder().setLoggerName("a.B").setLevel(Level.ERROR).setMessage(new SimpleMessage("m")).setInstant(instant).setSource(source);
+    return Log4jLogEvent.newBuilder()
+        .setLoggerName("a.B")
+        .setLevel(Level.ERROR)
+        .setMessage(new SimpleMessage("m"))
+        .setInstant(instant)
+        .setSource(source);
   }
 
   /** Returns what the formatters append to {@code before}. */
@@ -173,11 +185,16 @@ final class Patterns {
     int last = formatters.size() - 1;
     PatternFormatter formatter = formatters.get(last);
     boolean isPlain = last > 0 && formatter.getConverter().getClass() == ThrowablePatternConverter.class && !hasWidth(formatter);
-    if (!isPlain || !(formatters.get(last - 1).getConverter() instanceof LineSeparatorPatternConverter) || hasWidth(formatters.get(last - 1))) {
+    if (!isPlain || !isPlainLineEnd(formatters.get(last - 1))) {
       return null;
     }
+
     ThrowableFormatOptions options = ((ThrowablePatternConverter) formatter.getConverter()).getOptions();
     boolean isWhole = options.allLines() && options.getSuffix() == null && options.getSeparator().equals(System.lineSeparator());
     return isWhole ? event -> text(formatters.subList(last, last + 1), event, System.lineSeparator()) : null;
+  }
+
+  private static boolean isPlainLineEnd(PatternFormatter formatter) {
+    return formatter.getConverter() instanceof LineSeparatorPatternConverter && !hasWidth(formatter);
   }
 }

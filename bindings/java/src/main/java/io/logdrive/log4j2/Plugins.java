@@ -32,15 +32,18 @@ final class Plugins {
     if (!(layout instanceof PatternLayout)) {
       return "which has the layout " + layout.getClass().getName();
     }
+
     String pattern = ((PatternLayout) layout).getConversionPattern();
     // The only public sign of a selector.
     if (pattern == null || !pattern.equals(layout.toString())) {
       return "whose layout has a pattern selector";
     }
+
     Matcher lookup = FOREIGN_LOOKUP.matcher(pattern);
     if (lookup.find()) {
       return "whose pattern has the lookup " + lookup.group(1);
     }
+
     Class<?> foreign = foreignConverter(pattern, configuration);
     return foreign == null ? null : "whose pattern has the converter " + foreign.getName();
   }

@@ -74,22 +74,31 @@ final class TemporaryLevels extends SavedLevels<LoggerConfig, Level> implements 
     // Otherwise the context updates its loggers itself when it takes this configuration, or has left it.
     boolean isCurrent = context != null && context.getConfiguration() == configuration;
     Map<Logger, Level> setInCode = isCurrent ? levelsSetInCode(context, isNew) : new IdentityHashMap<>();
+
     hasChanged = isNew;
     if (isNew) {
       rules.levels.keySet().forEach(this::createIfAbsent);
     }
+
     Map<String, LoggerConfig> loggers = new HashMap<>(configuration.getLoggers());
     loggers.put(FrameworkLevels.ROOT, configuration.getRootLogger());
     String overruled = override(loggers, rules, mayRaise, isNew);
+
     for (LoggerConfig logger : created.keySet().toArray(new LoggerConfig[0])) {
       if (!rules.levels.containsKey(logger.getName())) {
         removeUnlessAdopted(logger);
       }
     }
+
     if (isCurrent && hasChanged) {
       context.updateLoggers();
-      setInCode.forEach((logger, own) -> setInCode(logger, own, isNew ? temporary(logger.getName(), own, rules, mayRaise) : null));
+      for (Map.Entry<Logger, Level> each : setInCode.entrySet()) {
+        Logger logger = each.getKey();
+        Level own = each.getValue();
+        setInCode(logger, own, isNew ? temporary(logger.getName(), own, rules, mayRaise) : null);
+      }
     }
+
     if (context == null && configuration.isStarted() && !rules.levels.isEmpty()) {
       return "logdrive cannot find the LoggerContext of its Log4j configuration; pass that to the configuration";
     }
@@ -107,6 +116,7 @@ final class TemporaryLevels extends SavedLevels<LoggerConfig, Level> implements 
         levels.put(logger, logger.getLevel());
       }
     }
+
     if (restores) {
       replaced.clear();
     }
@@ -127,12 +137,14 @@ final class TemporaryLevels extends SavedLevels<LoggerConfig, Level> implements 
     if (parent.getName().equals(name)) {
       return;
     }
+
     List<Property> inherited = parent.getPropertyList();
     Property[] properties = inherited == null ? null : inherited.toArray(new Property[0]);
     String location = Boolean.toString(parent.isIncludeLocation());
     LoggerConfig logger = LoggerConfig.createLogger(true, null, name, location, new AppenderRef[0], properties, configuration, null);
     logger.setLogEventFactory(parent.getLogEventFactory());
     logger.setParent(parent);
+
     configuration.addLogger(name, logger);
     created.put(logger, get(logger));
   }
@@ -141,7 +153,8 @@ final class TemporaryLevels extends SavedLevels<LoggerConfig, Level> implements 
   private void removeUnlessAdopted(LoggerConfig logger) {
     Level initial = created.remove(logger);
     boolean isPresent = configuration.getLoggers().get(logger.getName()) == logger;
-    if (isPresent && own(logger.getName()) == initial && logger.isAdditive() && !logger.hasFilter() && logger.getAppenders().isEmpty()) {
+    boolean isBare = logger.isAdditive() && !logger.hasFilter() && logger.getAppenders().isEmpty();
+    if (isPresent && isBare && own(logger.getName()) == initial) {
       configuration.removeLogger(logger.getName());
     }
   }

@@ -71,8 +71,10 @@ final class CaptureFilter extends TurboFilter {
       if (task != null) {
         task.run();
       }
+
       // `isDebugEnabled` passes no format.
-      boolean isHidden = format != null && level != null && level.isGreaterOrEqual(lowest) && !level.isGreaterOrEqual(logger.getEffectiveLevel());
+      boolean isWanted = format != null && level != null && level.isGreaterOrEqual(lowest);
+      boolean isHidden = isWanted && !level.isGreaterOrEqual(logger.getEffectiveLevel());
       if (isHidden && wasLast && isLast() && dispatch.isRecorded(logger, level)) {
         LoggingEvent event = new LoggingEvent(Logger.FQCN, logger, level, format, Scalars.ofThrown(thrown), Scalars.ofArguments(arguments));
         addMarker(event, marker);

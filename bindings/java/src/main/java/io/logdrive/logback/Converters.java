@@ -50,7 +50,9 @@ final class Converters {
     head = headOf(layout);
     charset = charset();
     foreignCode = findForeignCode();
-    line = head == null || foreignCode != null ? null : Patterns.translate(head, charset == null ? Charset.defaultCharset() : charset);
+
+    boolean isTranslatable = head != null && foreignCode == null;
+    line = isTranslatable ? Patterns.translate(head, charset == null ? Charset.defaultCharset() : charset) : null;
   }
 
   private static MethodHandle findHead() {
@@ -96,6 +98,7 @@ final class Converters {
     if (head == null) {
       return layout.getClass() == PatternLayout.class ? INACCESSIBLE : "which has the layout " + layout.getClass().getName();
     }
+
     Object evaluators = layout.getContext().getObject(CoreConstants.EVALUATOR_MAP);
     if (evaluators instanceof Map) {
       for (Object name : ((Map<?, ?>) evaluators).keySet()) {
@@ -104,6 +107,7 @@ final class Converters {
         }
       }
     }
+
     try {
       Class<?> foreign = findForeign(head);
       return foreign == null ? null : "whose pattern has the converter " + foreign.getName();

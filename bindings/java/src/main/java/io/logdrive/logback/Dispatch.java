@@ -69,6 +69,7 @@ final class Dispatch {
         obstacle = "which is behind another";
       }
     }
+
     if (obstacle == null && !isAttached) {
       obstacle = "which is behind another";
     }
@@ -83,6 +84,7 @@ final class Dispatch {
     if (!LogdriveAppender.IS_BEFORE_1_3 && context.getSequenceNumberGenerator() != null) {
       return "whose context numbers its events";
     }
+
     for (Filter<ILoggingEvent> filter : appender.getCopyOfAttachedFiltersList()) {
       FilterReply reply = readsOnlyLevel(filter) ? decide(filter, level) : FilterReply.DENY;
       if (reply == FilterReply.DENY) {

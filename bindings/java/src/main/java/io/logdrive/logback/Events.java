@@ -82,6 +82,7 @@ final class Events implements EventReader<ILoggingEvent> {
     if (proxy.getClass() != ThrowableProxy.class || !chain.admits(((ThrowableProxy) proxy).getThrowable())) {
       return false;
     }
+
     StackTraceElementProxy[] steps = proxy.getStackTraceElementProxyArray();
     List<StackTraceElement> frames = new ArrayList<>(steps.length);
     for (StackTraceElementProxy step : steps) {
@@ -91,6 +92,7 @@ final class Events implements EventReader<ILoggingEvent> {
       }
       frames.add(step.getStackTraceElement());
     }
+
     chain.add(((ThrowableProxy) proxy).getThrowable(), proxy.getMessage(), frames, proxy.getSuppressed().length, proxy.getCause() != null);
     for (IThrowableProxy suppressed : proxy.getSuppressed()) {
       if (!add(suppressed, chain)) {

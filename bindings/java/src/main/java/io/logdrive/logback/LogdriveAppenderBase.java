@@ -19,6 +19,7 @@ import java.util.HashMap;
 import java.util.IdentityHashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.Optional;
 import java.util.Set;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
@@ -117,6 +118,7 @@ public abstract class LogdriveAppenderBase<E> extends UnsynchronizedAppenderBase
     if (isStarted()) {
       return;
     }
+
     // Logback 1.2 made encoders return bytes.
     if (!hasMethod(Encoder.class, "headerBytes")) {
       refuse("logdrive needs Logback 1.2 or newer; upgrade logback-core and logback-classic", null);
@@ -126,18 +128,28 @@ public abstract class LogdriveAppenderBase<E> extends UnsynchronizedAppenderBase
       refuse("its <encoder> or <layout> could not be created, and events might not be masked without it", null);
       return;
     }
+
     warnOfUndefined(url);
     warnOfUndefined(stream);
     options.values().forEach(this::warnOfUndefined);
+
     try {
       core = AppenderCore.open(url, options, stream, encoder != null, this::warn);
     } catch (RuntimeException refused) {
       refuse(refused.getMessage(), refused);
       return;
     }
-    core.client().failure()
-        .map(reason -> "appender '" + getName() + "' writes to standard error: " + reason)
-        .ifPresent(failFast ? this::addError : this::addWarn);
+
+    Optional<String> failure = core.client().failure();
+    if (failure.isPresent()) {
+      String text = "appender '" + getName() + "' writes to standard error: " + failure.get();
+      if (failFast) {
+        addError(text);
+      } else {
+        addWarn(text);
+      }
+    }
+
     if (encoder != null) {
       core.beginLines(new Margins(encoder::headerBytes, encoder::footerBytes, true));
     }
@@ -191,9 +203,13 @@ public abstract class LogdriveAppenderBase<E> extends UnsynchronizedAppenderBase
     super.stop();
     AppenderCore open = core;
     core = null;
-    if (open != null && isReloading()) {
+    if (open == null) {
+      return;
+    }
+
+    if (isReloading()) {
       open.release();
-    } else if (open != null) {
+    } else {
       String report = open.close();
       if (report != null) {
         warn(report);
@@ -223,6 +239,7 @@ public abstract class LogdriveAppenderBase<E> extends UnsynchronizedAppenderBase
     if (open == null) {
       return;
     }
+
     try {
       String report = open.report(log(open, event));
       if (report != null) {

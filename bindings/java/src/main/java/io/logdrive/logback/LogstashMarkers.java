@@ -53,6 +53,7 @@ final class LogstashMarkers {
     for (Marker marker : markers) {
       reader.put(marker, 0);
     }
+
     List<Object> others = reader.others;
     if (!others.isEmpty()) {
       attributes.put("markers", Texts.of(others.size() == 1 ? others.get(0) : others));
@@ -114,6 +115,7 @@ final class LogstashMarkers {
     if (depth == DEPTH_MAX || !marker.hasReferences()) {
       return false;
     }
+
     for (Iterator<Marker> references = marker.iterator(); references.hasNext(); ) {
       if (reachesLogstash(references.next(), depth + 1)) {
         return true;
@@ -130,11 +132,13 @@ final class LogstashMarkers {
       putFields(source, depth);
       return;
     }
+
     Marker marker = (Marker) source;
     if (!reachesLogstash(marker, depth)) {
       others.add(marker);
       return;
     }
+
     if (!putFields(marker, depth)) {
       others.add(marker.getName());
     }
@@ -149,6 +153,7 @@ final class LogstashMarkers {
     if (accessors == null) {
       return false;
     }
+
     try {
       if (accessors.length == 2) {
         String name = (String) ((Method) accessors[0]).invoke(source);

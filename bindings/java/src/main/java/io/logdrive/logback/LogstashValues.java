@@ -84,6 +84,7 @@ final class LogstashValues {
     if (depth == DEPTH_MAX) {
       return TRUNCATED;
     }
+
     if (value instanceof Enum) {
       return ((Enum<?>) value).name();
     }
