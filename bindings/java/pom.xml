@@ -25,6 +25,8 @@
     <tests.binary>${project.basedir}/../../target/debug/logdrive</tests.binary>
     <!-- Tags of tests that need other dependencies or another JVM; see the profile. -->
     <tests.excluded>unsupported-versions</tests.excluded>
+    <!-- Boot's mere presence configures Logback and Log4j, and fails with their old versions. -->
+    <maven.test.dependency.excludes>org.springframework.boot:spring-boot</maven.test.dependency.excludes>
   </properties>
 
   <dependencies>

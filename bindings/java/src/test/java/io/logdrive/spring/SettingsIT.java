@@ -20,8 +20,11 @@ import org.junit.jupiter.api.Test;
 import org.springframework.core.env.MapPropertySource;
 import org.springframework.core.env.StandardEnvironment;
 
-/** How Spring's properties become client options. {@link SpringBootIT} has real applications and variables. */
-class SettingsTest {
+/**
+ * How Spring's properties become client options. .ci/java selects this class and adds Boot to the class path.
+ * {@link SpringBootIT} has real applications and variables.
+ */
+class SettingsIT {
   private static final String URL = "logdrive.url=memory://";
 
   /** Each list is a property source, and the first has precedence. */
