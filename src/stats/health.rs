@@ -36,6 +36,7 @@ use crate::stats::losses::{LossKind, LossReason, Losses};
 use crate::stats::onset::{GRACE, Onset};
 use crate::stats::problem::{Problem, ProblemKind};
 use crate::stats::{OBSTACLES_MAX, ReceiverStats, SenderStats, Snapshot};
+use crate::sys::fs::descriptor;
 
 /// A backlog that does not move for this long is a problem, even without an error.
 const STALL: Duration = Duration::from_secs(15);
@@ -262,19 +263,29 @@ pub(super) fn hazards(stats: &Snapshot) -> [Hazard; 4] {
         total: is_current.into(),
         is_current,
     };
+    let (no_spool, no_ring_file) = if descriptor::were_exhausted() {
+        (
+            "cannot write the spool, so a crash would lose records; the process has too many open \
+             files, so raise its limit (ulimit -n) or open fewer clients",
+            "cannot create the ring file, so a crash would lose recent records; the process has too \
+             many open files, so raise its limit (ulimit -n) or open fewer clients",
+        )
+    } else {
+        (
+            "cannot write the spool, so a crash would lose records; free space or set spool.dir",
+            "cannot create the ring file, so a crash would lose recent records; enlarge /dev/shm \
+             or set ring.dir",
+        )
+    };
+
     [
         Hazard {
             kind: ProblemKind::NoDisk,
-            message: "cannot write the spool, so a crash would lose records; free space or set \
-                      spool.dir",
+            message: no_spool,
             total: stats.spool_memory_entries,
             is_current: stats.spool_memory_mode,
         },
-        lasting(
-            stats.arena_is_private,
-            "cannot create the ring file, so a crash would lose recent records; enlarge /dev/shm \
-             or set ring.dir",
-        ),
+        lasting(stats.arena_is_private, no_ring_file),
         lasting(
             stats.arena_is_lost,
             "the ring file was truncated, and an unknown number of recent records was lost",

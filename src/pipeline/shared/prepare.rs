@@ -26,6 +26,7 @@ use crate::primitives::ids::StreamId;
 use crate::ring::{Arena, DestinationInfo};
 use crate::storage::slots::{Slot, SlotDirs};
 use crate::storage::{slots, spool};
+use crate::sys::fs::descriptor;
 use crate::sys::fs::file::FileSystem;
 use crate::sys::memory;
 use crate::sys::memory::mapping::Mapping;
@@ -114,7 +115,8 @@ pub(crate) fn make_arena(
     let create = |bytes: u64, is_sparse| {
         let options = ring_options(settings, bytes.max(least));
         let header = (&destination_infos[..], recorder_bytes(settings));
-        let arena = create_arena(&path, header, &options, is_sparse, |_| Ok(())).ok()?;
+        let created = create_arena(&path, header, &options, is_sparse, |_| Ok(()));
+        let arena = created.inspect_err(|error| descriptor::note_failure(error)).ok()?;
         Some((arena, options))
     };
 

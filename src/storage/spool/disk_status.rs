@@ -3,7 +3,7 @@
 use std::fmt::Display;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 
-use crate::sys::fs::file;
+use crate::sys::fs::{descriptor, file};
 use crate::sys::sync::mutex::Mutex;
 
 /// Whether the spool keeps new segments in memory because its disk is failing, and how much data
@@ -103,6 +103,7 @@ impl DiskStatus {
         // Relaxed: both only decide what the statistics count.
         let is_move = self.user.load(Ordering::Relaxed) != file::effective_user();
         if !is_move && !self.is_failing.swap(true, Ordering::Relaxed) {
+            descriptor::note_failure(why);
             *self.why.lock() = why.to_string();
             // Relaxed: a statistic.
             self.memory_entries.fetch_add(1, Ordering::Relaxed);
