@@ -23,9 +23,11 @@ pub mod client {
     }
     pub use crate::client::Start;
     pub use crate::client::logger::adapter_api::{AdapterApi, Call};
+    pub use crate::client::logger::lent_console::ConsoleLines;
     pub use crate::client::logger::options::RecordOptions;
     pub use crate::client::logger::wait_hook::set_wait_hook;
     pub use crate::client::shared_handle::SharedHandle;
+    pub use crate::config::console::{LentConsole, default_to_stderr, lend_console};
 
     pub mod level_rules {
         pub use crate::client::logger::level_rules::{

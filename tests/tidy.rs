@@ -94,6 +94,7 @@ const INNER_LAYERS: &[(&str, &[&str])] = &[
             "level_rules",
             "levels",
             "test_console",
+            "lent_console",
             "direct",
             "frameworks",
             "options",

@@ -38,6 +38,15 @@ const EXPORTER_SUFFIXES: [&str; 8] = [
     "TIMEOUT",
 ];
 
+/// What the variables say about the destination of a client that has no URL.
+pub(super) enum Inference {
+    /// They name no endpoint.
+    None,
+    /// They name an endpoint, but turn off the export of logs.
+    Disabled,
+    Endpoint,
+}
+
 /// The `OTEL_*` variables.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Otel {
@@ -79,6 +88,21 @@ impl Otel {
             self.exporter("ENDPOINT").unwrap_or((String::new(), DEFAULT_ENDPOINT));
         let is_base = !variable.contains("_LOGS_");
         url::parse_otlp_endpoint(text, is_base).map_err(|error| error.at(variable))
+    }
+
+    pub(super) fn inference(&self) -> Inference {
+        if self.exporter("ENDPOINT").is_none() {
+            return Inference::None;
+        }
+
+        let has_value = |variable, value: &str| {
+            self.get(variable).is_some_and(|given| given.eq_ignore_ascii_case(value))
+        };
+        if has_value("OTEL_SDK_DISABLED", "true") || has_value("OTEL_LOGS_EXPORTER", "none") {
+            Inference::Disabled
+        } else {
+            Inference::Endpoint
+        }
     }
 
     /// Returns the endpoint that the `OTEL_EXPORTER_OTLP_*` variables set, for a client whose URL
@@ -234,6 +258,14 @@ impl Otel {
 
 fn ignore(config: &mut Config, what: &str, cause: &str) {
     config.groups.client.ignored_variables.push(format!("ignoring {what}: {cause}"));
+}
+
+/// Returns the warning for an inferred endpoint whose settings have failed with `error`.
+pub(super) fn unusable_endpoint(error: &ConfigError) -> String {
+    format!(
+        "writing to standard error, because OpenTelemetry's endpoint cannot be used: {error}; \
+         correct that, or set OTEL_LOGS_EXPORTER=none"
+    )
 }
 
 /// Parses `name=value,name=value` with percent escapes. A part without `=` continues a value.

@@ -90,7 +90,9 @@ mod threads;
 
 pub(crate) use crate::pipeline::assembly::Descriptors;
 pub(crate) use crate::pipeline::batcher::source;
-pub(crate) use crate::pipeline::direct::{DirectWriter, Outcome as DirectOutcome, Switch};
+pub(crate) use crate::pipeline::direct::{
+    ConsoleLine, DirectWriter, Outcome as DirectOutcome, Switch,
+};
 pub(crate) use crate::pipeline::recovery::survey;
 #[cfg(feature = "cli")]
 pub(crate) use crate::pipeline::recovery::{discard, preview};

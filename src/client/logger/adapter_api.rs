@@ -20,6 +20,7 @@ use crate::client::logger::Logger;
 use crate::client::logger::borrowed::Borrowed;
 use crate::client::logger::formatters::FormatterControl;
 use crate::client::logger::handle::Handle;
+use crate::client::logger::lent_console::{self, ConsoleLines};
 use crate::client::logger::level_control::LevelControl;
 use crate::client::logger::options::RecordOptions;
 use crate::client::logger::route::Route;
@@ -97,6 +98,13 @@ impl<'l> AdapterApi<'l> {
     /// Returns the destinations of an adapter's formatter.
     pub fn formatter(self) -> FormatterControl<'l> {
         FormatterControl { writer: &self.logger.writer }
+    }
+
+    /// Runs `log`, which logs at most one record of this `severity`. Returns the lines that the
+    /// caller must write, if it has borrowed the console with `lend_console`.
+    pub fn with_lent_console(self, severity: Severity, log: &mut dyn FnMut()) -> ConsoleLines {
+        let core = &self.logger.writer.core;
+        lent_console::lend(core.fork_chain(), &core.levels, severity, log)
     }
 
     /// Returns the ID of the logger's stream, for code such as the sidecar that builds records

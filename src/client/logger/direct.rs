@@ -7,7 +7,7 @@ use crate::client::lifecycle::fork_chain::ForkChain;
 use crate::client::lifecycle::process::ProcessState;
 use crate::client::logger::levels::Levels;
 use crate::client::logger::route::Route;
-use crate::client::logger::{test_console, wait_hook};
+use crate::client::logger::{lent_console, test_console, wait_hook};
 use crate::pipeline::DirectOutcome;
 use crate::primitives::error::Code;
 use crate::primitives::own_thread;
@@ -30,15 +30,25 @@ pub(super) fn write(
         test_console::print(chain, encode);
         return Ok(DirectOutcome::default());
     }
+
+    let mut outcome = DirectOutcome::default();
+    if settings.lent_console.is_some() {
+        outcome = lent_console::render(chain, route, encode);
+    }
+    if outcome.is_complete {
+        return Ok(outcome);
+    }
+
     // A FATAL record may come from a crash handler.
     let is_flushed = route.severity < Severity::Fatal
         && settings.flush_on.is_some_and(|lowest| route.severity >= lowest);
-    let is_wanted = count_call(chain, levels) || is_flushed;
+    let is_wanted = (count_call(chain, levels) || is_flushed) && !outcome.is_written;
     // The flight recorder's records come first, and only the batcher can write those.
     let follows_recorded = levels.has_recorder() && route.severity >= Severity::Error;
     if !is_wanted || follows_recorded || own_thread::is_ours() || chain.is_closed() {
-        return Ok(DirectOutcome::default());
+        return Ok(outcome);
     }
+
     let _errno = errno::save();
     let _held = cancel::hold_off();
     // A handler that left with `siglongjmp` would keep the file locked for all processes.
@@ -46,17 +56,18 @@ pub(super) fn write(
     // A handler may have interrupted `malloc`. Python and Java run none that logs.
     let is_managed = wait_hook::is_set() || settings.is_sigsegv_routine;
     if !is_managed && blocked.had_blocked_any() {
-        return Ok(DirectOutcome::default());
+        return Ok(outcome);
     }
-    let Some(writer) = chain.start_direct_writer()? else { return Ok(DirectOutcome::default()) };
+
+    let Some(writer) = chain.start_direct_writer()? else { return Ok(outcome) };
     let arena = chain.running().map(|process| &**process.registry().arena());
     let mut slice = Slice::default();
     encode(&mut slice);
-    let mut outcome = DirectOutcome::default();
     wait_hook::run(|| {
+        let earlier = outcome;
+        let write = || writer.write(&slice, route.severity, route.stream, arena, earlier);
         // Unwind safety: the record then takes the ring, and the outputs keep no partial state.
-        let write = AssertUnwindSafe(|| writer.write(&slice, route.severity, route.stream, arena));
-        outcome = catch_unwind(write).unwrap_or_default();
+        outcome = catch_unwind(AssertUnwindSafe(write)).unwrap_or(earlier);
     });
     Ok(outcome)
 }

@@ -22,6 +22,7 @@ mod direct;
 pub(crate) mod formatters;
 pub(crate) mod frameworks;
 pub(crate) mod handle;
+pub(crate) mod lent_console;
 pub(crate) mod level_control;
 pub(crate) mod level_rules;
 pub(crate) mod levels;

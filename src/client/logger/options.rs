@@ -25,6 +25,10 @@ pub struct RecordOptions {
     pub writes_only_lines: bool,
     /// Whether all destinations are terminals that show the colours of such a line.
     pub shows_colour: bool,
+    /// Whether the binding writes the lines of the console.
+    pub has_lent_console: bool,
+    /// Whether the URL is `memory://`, which replaces every destination.
+    pub is_in_memory: bool,
     /// Whether a call that yields no record may be reported (the option `warnings`).
     pub warns: bool,
     /// The names in the `redact` option.
@@ -33,9 +37,7 @@ pub struct RecordOptions {
 
 impl RecordOptions {
     pub(super) fn new(settings: &Settings) -> Self {
-        let is_terminal = |it: &Settings| {
-            it.writes_adapter_lines() && it.local.stream.is_some_and(|stream| stream.is_terminal())
-        };
+        let is_terminal = |it: &Settings| it.writes_adapter_lines() && it.shows_on_terminal();
         Self {
             shows_colour: settings.all_destinations().all(is_terminal) && allows_colour(),
             sends_types: settings.sends_types(),
@@ -44,6 +46,8 @@ impl RecordOptions {
             sends_thread: settings.ring.record_thread,
             shows_location: settings.has_layout(Layout::shows_location),
             shows_thread: settings.has_layout(Layout::shows_thread),
+            has_lent_console: settings.has_lent_console(),
+            is_in_memory: settings.client.is_in_memory,
             warns: settings.client.warnings,
             writes_lines: settings.all_destinations().any(Settings::writes_adapter_lines),
             writes_only_lines: settings.all_destinations().all(Settings::writes_adapter_lines)

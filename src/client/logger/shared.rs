@@ -137,7 +137,7 @@ impl LoggerCore {
         levels.set_writes_direct(has_direct_writes && settings.client.direct_writes);
         let has_test_console =
             settings.client.is_in_memory && settings.batch.console == Console::Stderr;
-        if has_test_console {
+        if has_test_console || settings.has_lent_console() {
             // Only the slow path prints.
             levels.flush_from(Severity::Trace);
         }
@@ -538,6 +538,10 @@ impl Owner for LoggerCore {
 
     fn cancel_exit(&self) {
         let settings = self.fork_chain.settings();
+        if settings.has_lent_console() {
+            // Only the slow path prints.
+            return;
+        }
         let flush_on = settings.client.flush_on.filter(|_| settings.has_local_output());
         self.levels.flush_only_from(flush_on);
     }

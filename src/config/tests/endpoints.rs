@@ -152,9 +152,32 @@ fn otel_variables_supply_the_destination() {
     ] {
         assert_eq!(summary(&settings(url, &variables).unwrap()), expected, "{url}");
     }
-    assert!(settings("", &grpc).unwrap_err().to_string().contains("http/protobuf"));
+    assert!(settings("otlp://", &grpc).unwrap_err().to_string().contains("http/protobuf"));
     let foreign = [(ENDPOINT, "?"), (HEADERS, "%"), ("OTEL_RESOURCE_ATTRIBUTES", "a=b")];
     assert_eq!(settings("kafka://h/t", &foreign).unwrap(), settings("kafka://h/t", &[]).unwrap());
+}
+
+#[test]
+fn an_inferred_endpoint_that_is_off_or_unusable_leaves_standard_error() {
+    for (variable, warning) in [
+        (("OTEL_LOGS_EXPORTER", "none"), None),
+        (("OTEL_SDK_DISABLED", "True"), None),
+        (("OTEL_EXPORTER_OTLP_PROTOCOL", "grpc"), Some("http/protobuf")),
+        (("OTEL_EXPORTER_OTLP_LOGS_ENDPOINT", "?"), Some("LOGS_ENDPOINT")),
+        ((HEADERS, "a=%"), Some(HEADERS)),
+    ] {
+        let for_servers = ("LOGDRIVE_HTTP_HEADERS", "Key:own");
+        let found = settings("", &[(ENDPOINT, "https://h"), for_servers, variable]).unwrap();
+        assert_eq!(found.local.place.unwrap().to_string(), "stderr", "{variable:?}");
+        match warning {
+            Some(cause) => assert!(found.client.ignored_variables[0].contains(cause)),
+            None => assert_eq!(found.client.ignored_variables, [""; 0]),
+        }
+    }
+
+    let disabled = [(ENDPOINT, "https://h"), ("OTEL_LOGS_EXPORTER", "none")];
+    assert!(settings("otlp://", &disabled).unwrap().local.place.is_none(), "the URL asks for it");
+    assert!(matches!(settings("", &disabled[1..]), Err(ConfigError::NoUrl)));
 }
 
 #[test]
@@ -182,7 +205,8 @@ fn otel_headers_go_only_to_their_endpoint() {
     assert!(
         headers(&unpaired).is_empty() && unpaired.client.ignored_variables[0].contains(HEADERS)
     );
-    let error = settings("", &[variables[0], (HEADERS, "a=hunter2%0Ab")]).unwrap_err().to_string();
+    let invalid = [variables[0], (HEADERS, "a=hunter2%0Ab")];
+    let error = settings("otlp://", &invalid).unwrap_err().to_string();
     assert!(error.contains(HEADERS) && !error.contains("hunter2"), "{error}");
 }
 

@@ -16,7 +16,9 @@ use crate::outputs::local::printer::{Printer, StoredBatch};
 use crate::outputs::local::sink::Sink;
 use crate::outputs::local::target::is_special;
 use crate::outputs::local::warnings::FileWarnings;
-use crate::outputs::local::{Deadline, FileOptions, LocalTarget, OpenLog, RecordId, failed};
+use crate::outputs::local::{
+    Deadline, Diversion, FileOptions, LocalTarget, OpenLog, RecordId, failed,
+};
 use crate::primitives::clock;
 use crate::primitives::ids::Moment;
 use crate::sys::fs::standard_stream::{PinnedStream, StandardStream};
@@ -49,8 +51,10 @@ pub(crate) struct Output {
     /// Locked for a whole write. It is `None` before the first use and after the close.
     parts: Mutex<Option<Box<Parts>>>,
     is_closed: AtomicBool,
-    /// The handle of a standard stream, until the close.
+    /// The handle of a standard stream, until the close. That of a file moves to the sink, which
+    /// replaces it after a rotation.
     pinned: Mutex<Option<Arc<PinnedStream>>>,
+    diversion: Arc<Diversion>,
     /// The log file that the application's thread has opened, until a write takes it.
     log_file: Mutex<Option<OpenLog>>,
     /// When the sender's current write began, or 0 if it is in none.
@@ -77,6 +81,7 @@ impl Output {
             parts: Mutex::default(),
             is_closed: AtomicBool::new(false),
             pinned: Mutex::new(pinned),
+            diversion: Arc::default(),
             log_file: Mutex::default(),
             began_at: AtomicU64::new(0),
             on_finished: OnceLock::new(),
@@ -85,6 +90,10 @@ impl Output {
 
     pub(crate) fn place(&self) -> &LocalTarget {
         &self.options.place
+    }
+
+    pub(crate) fn diversion(&self) -> &Diversion {
+        &self.diversion
     }
 
     /// Writes the one record of `batch`, which is in no spool, unless that needs a wait beyond
@@ -253,8 +262,12 @@ impl Output {
     fn new_parts(&self) -> Box<Parts> {
         let OutputOptions { place, file, style, .. } = &self.options;
         let sink = Sink::new(place.clone(), file.clone(), self.warnings.clone());
+        let mut own = self.pinned.lock();
+        let pinned = own.take_if(|it| !it.is_pipe()).or_else(|| own.clone());
+        drop(own);
+
         Box::new(Parts {
-            sink: sink.through(self.pinned.lock().clone()),
+            sink: sink.through(pinned, self.diversion.clone()),
             renderer: Renderer::new(style.clone(), self.display),
             printer: Printer::default(),
         })

@@ -82,6 +82,10 @@ impl Printer {
         self.lines.all().count() == wanted.len()
     }
 
+    pub(super) fn rendered(&self) -> &[u8] {
+        self.lines.all().bytes()
+    }
+
     /// Passes the rendered lines to `write` until all are written, or until it returns 0. `write`
     /// also gets the number of records before its own, and `on_written` gets the records and bytes
     /// of each write.

@@ -10,12 +10,13 @@ use crate::outputs::local::lines::Run;
 use crate::outputs::local::stream::Stream;
 use crate::outputs::local::target::is_special;
 use crate::outputs::local::warnings::FileWarnings;
-use crate::outputs::local::{Deadline, FileOptions, LocalTarget, OpenLog, RecordId};
+use crate::outputs::local::{Deadline, Diversion, FileOptions, LocalTarget, OpenLog, RecordId};
 use crate::sys::fs::standard_stream::PinnedStream;
 
 pub(super) struct Sink {
     place: LocalTarget,
     pinned: Option<Arc<PinnedStream>>,
+    diversion: Arc<Diversion>,
     file: LogFile,
     stream: Stream,
 }
@@ -24,12 +25,24 @@ impl Sink {
     /// Creates a sink without opening anything. Faults that do not stop it go to `warnings`.
     pub(super) fn new(place: LocalTarget, options: FileOptions, warnings: FileWarnings) -> Self {
         let file = LogFile::new(options, warnings);
-        Self { place, pinned: None, file, stream: Stream::default() }
+        Self { place, pinned: None, diversion: Arc::default(), file, stream: Stream::default() }
     }
 
     /// Sets the handle through which the sink writes to standard output or standard error.
-    pub(super) fn through(self, pinned: Option<Arc<PinnedStream>>) -> Self {
-        Self { pinned, ..self }
+    pub(super) fn through(
+        self,
+        pinned: Option<Arc<PinnedStream>>,
+        diversion: Arc<Diversion>,
+    ) -> Self {
+        Self { pinned, diversion, ..self }
+    }
+
+    /// Follows a standard stream that the application has reopened to another log file.
+    fn follow_reopened_stream(&mut self) {
+        if let Some(successor) = self.pinned.as_ref().and_then(|it| it.successor()) {
+            self.pinned = Some(Arc::new(successor));
+            self.stream = Stream::default();
+        }
     }
 
     /// Sets the log file to continue with if its path cannot be opened.
@@ -88,12 +101,14 @@ impl Sink {
         run: Run<'_>,
         is_cancelled: &AtomicBool,
     ) -> io::Result<usize> {
+        self.follow_reopened_stream();
         match (&self.place, &self.pinned) {
             (LocalTarget::File(path), _) => match self.file.write_at_once(path, first, run)? {
                 0 if is_special(path) => self.stream.write_special(path, run, is_cancelled),
                 0 => self.file.write(path, first, run, is_cancelled),
                 written => Ok(written),
             },
+            (_, Some(_)) if self.diversion.take(run) => Ok(run.count()),
             (_, Some(pinned)) => self.stream.write_pinned(pinned, run, is_cancelled),
             (_, None) => Err(io::ErrorKind::NotConnected.into()),
         }
@@ -102,8 +117,10 @@ impl Sink {
     /// Like [`Sink::write`], but returns 0 instead of waiting for a reader or another writer, and
     /// instead of creating, rotating or repairing a file.
     pub(super) fn write_at_once(&mut self, first: RecordId, run: Run<'_>) -> io::Result<usize> {
+        self.follow_reopened_stream();
         match (&self.place, &self.pinned) {
             (LocalTarget::File(path), _) => self.file.write_at_once(path, first, run),
+            (_, Some(_)) if self.diversion.take(run) => Ok(run.count()),
             (_, Some(pinned)) => self.stream.write_at_once(pinned, run),
             (_, None) => Ok(0),
         }
@@ -112,6 +129,7 @@ impl Sink {
     /// Like [`Sink::write_at_once`], for one record that is in no spool. It waits for another
     /// writer until `deadline`.
     pub(super) fn write_directly(&mut self, run: Run<'_>, deadline: Deadline) -> io::Result<usize> {
+        self.follow_reopened_stream();
         match (&self.place, &self.pinned) {
             (LocalTarget::File(path), _) => self.file.write_directly(path, run, deadline),
             (_, Some(pinned)) => self.stream.write_directly(pinned, run),

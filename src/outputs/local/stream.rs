@@ -1,8 +1,8 @@
 //! Writes lines to a standard stream, a FIFO or a device.
 //!
 //! A standard stream is written through a descriptor of the client's own, so the application's
-//! later redirections do not move its lines. On a pipe, a line that fits in one atomic write is
-//! never torn or mixed with other output.
+//! later redirections move its lines only to a [successor](PinnedStream::successor). On a pipe, a
+//! line that fits in one atomic write is never torn or mixed with other output.
 //!
 //! The rules for closed streams, long lines, forks and recovery are in `docs/sdk-reference.md`.
 

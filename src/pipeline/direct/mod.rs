@@ -9,6 +9,7 @@
 //! Invariant: an output gets a direct write only if all records that were published before have
 //! their outcomes there. The lines therefore keep their order, whichever way each takes.
 
+mod console;
 mod pace;
 
 use std::io;
@@ -18,7 +19,7 @@ use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use crate::config::Settings;
-use crate::outputs::local::{Deadline, StoredBatch};
+use crate::outputs::local::{Deadline, Diversion, StoredBatch};
 use crate::pipeline::encode::{Encoder, Ticket};
 use crate::pipeline::shared::local_output::LocalOutput;
 use crate::pipeline::shared::prepare;
@@ -28,6 +29,8 @@ use crate::record::Severity;
 use crate::ring::{Arena, DestinationInfo, Slice};
 use crate::stats::Snapshot;
 use crate::sys::sync::mutex::Mutex;
+use console::Console;
+pub(crate) use console::ConsoleLine;
 use pace::Pace;
 pub(crate) use pace::{Resumption, Switch};
 
@@ -53,6 +56,8 @@ struct Destination {
     local: Arc<LocalOutput>,
     /// `None` if the client's calls never write.
     encoder: Option<Mutex<Box<Encoder>>>,
+    /// `None` unless a binding writes the lines.
+    console: Option<Mutex<Box<Console>>>,
     /// A value of [`Arena::published_bytes`] at which no record was waiting for this output.
     resolved_at: AtomicU64,
 }
@@ -82,11 +87,13 @@ impl DirectWriter {
         for (index, own) in settings.each_destination().iter().enumerate() {
             let Some(local) = LocalOutput::new(own) else { continue };
             let encoder = settings.has_direct_writes().then(|| new_encoder(own, &local)).flatten();
+            let console = own.as_lent_console().and_then(|_| Console::new(own, &local));
             outputs.push(Destination {
                 index,
                 level: own.role.as_ref().and_then(|role| role.level),
                 local,
                 encoder: encoder.map(Mutex::new),
+                console: console.map(|it| Mutex::new(Box::new(it))),
                 resolved_at: AtomicU64::new(0),
             });
         }
@@ -129,6 +136,11 @@ impl DirectWriter {
         self.pace.admit(self.clock.moment())
     }
 
+    pub(crate) fn has_threads(&self) -> bool {
+        // Relaxed: see `start_threads`.
+        self.has_threads.load(Ordering::Relaxed)
+    }
+
     /// Calls `start` until it has once returned true.
     pub(crate) fn start_threads(&self, start: impl FnOnce() -> bool) {
         // Relaxed, both: the flag only saves calls.
@@ -137,31 +149,68 @@ impl DirectWriter {
         }
     }
 
-    /// Writes the one record of `slice` to the outputs that take it without a wait. The record has
-    /// this `severity` and `stream`, but no flags. `arena` is that of the pipeline, if there is
-    /// one. The caller has blocked signals.
+    /// Returns where the background threads can leave the lines of the lent console.
+    pub(crate) fn console_diversion(&self) -> Option<&Diversion> {
+        let output = self.outputs.iter().find(|it| it.console.is_some())?;
+        Some(output.local.output.diversion())
+    }
+
+    /// Renders the record that `encode` adds to a slice for the lent console, unless that does not
+    /// want this `severity` and `stream`. The outcome counts the line as written.
+    pub(crate) fn render(
+        &self,
+        severity: Severity,
+        stream: StreamId,
+        encode: &dyn Fn(&mut Slice),
+    ) -> (Outcome, Option<ConsoleLine>) {
+        let mut flags = 0;
+        let mut line = None;
+        for output in &self.outputs {
+            let Some(console) = &output.console else { continue };
+            let is_wanted = DestinationInfo::passes(output.level, severity as u8, stream);
+            if is_wanted {
+                line = console.lock().render(&self.clock, encode);
+            }
+            if !is_wanted || line.is_some() {
+                flags |= StreamId::written_to(output.index);
+            }
+        }
+        (self.outcome(flags, 0), line)
+    }
+
+    /// Writes the one record of `slice` to the outputs that take it without a wait, except those
+    /// that have it since `earlier`. The record has this `severity` and `stream`, but no flags.
+    /// `arena` is that of the pipeline, if there is one. The caller has blocked signals.
     pub(crate) fn write(
         &self,
         slice: &Slice,
         severity: Severity,
         stream: StreamId,
         arena: Option<&Arena>,
+        earlier: Outcome,
     ) -> Outcome {
         let deadline = Deadline::after(WAIT_MAX);
         let published_bytes = arena.map_or(0, Arena::published_bytes);
-        let mut outcome = Outcome { is_written: true, published_bytes, ..Outcome::default() };
+
+        let mut flags = earlier.flags;
         for output in &self.outputs {
+            let flag = StreamId::written_to(output.index);
+            if flags & flag != 0 {
+                continue;
+            }
             let is_free = arena.is_none_or(|it| output.is_resolved(it, published_bytes));
             let is_wanted = DestinationInfo::passes(output.level, severity as u8, stream);
             if !is_wanted || is_free && output.write(slice, &self.clock, deadline).is_some() {
-                outcome.flags |= StreamId::written_to(output.index);
-            } else {
-                outcome.is_written = false;
+                flags |= flag;
             }
         }
+        self.outcome(flags, published_bytes)
+    }
+
+    fn outcome(&self, flags: u16, published_bytes: u64) -> Outcome {
+        let is_written = self.outputs.iter().all(|it| flags & StreamId::written_to(it.index) != 0);
         let has_others = self.outputs.len() < self.settings.each_destination().len();
-        outcome.is_complete = outcome.is_written && !has_others;
-        outcome
+        Outcome { flags, is_written, is_complete: is_written && !has_others, published_bytes }
     }
 
     /// Notes that the record of `outcome` has taken `bytes` in a ring. The outputs that have it do
@@ -231,14 +280,7 @@ impl Destination {
     /// Returns `None` unless the output now has the record.
     fn write(&self, slice: &Slice, clock: &Clock, deadline: Deadline) -> Option<()> {
         let mut encoder = deadline.retry(|| self.encoder.as_ref()?.try_lock())?;
-        let ticket = Ticket {
-            instance: InstanceId([0; 16]),
-            number: 0,
-            first_record: 0,
-            calibration: clock.calibrate(),
-            compresses: false,
-        };
-        let group = encoder.encode(slice, ticket).ok()?;
+        let group = encoder.encode(slice, unnumbered(clock)).ok()?;
         let (sealed, body) = group.bodies().next()?;
         let batch = StoredBatch { header: &sealed.header, body };
         let written = self.local.output.write_directly(batch, deadline);
@@ -248,6 +290,17 @@ impl Destination {
         }
         encoder.recycle(group);
         is_written.then_some(())
+    }
+}
+
+/// Returns the ticket of a record that enters no spool.
+fn unnumbered(clock: &Clock) -> Ticket {
+    Ticket {
+        instance: InstanceId([0; 16]),
+        number: 0,
+        first_record: 0,
+        calibration: clock.calibrate(),
+        compresses: false,
     }
 }
 

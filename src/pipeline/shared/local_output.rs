@@ -11,7 +11,7 @@ use crate::outputs::local::line::LineStyle;
 use crate::outputs::local::{FileOptions, Output, OutputOptions, Written};
 use crate::record::volume::SiteCounts;
 use crate::stats::Snapshot;
-use crate::storage::spool::Sync;
+use crate::storage::spool::{DropReason, Sync};
 use crate::sys::fs::file;
 
 /// An output that accepts no bytes for this long counts as down.
@@ -25,6 +25,8 @@ pub(crate) struct LocalOutput {
     records: AtomicU64,
     bytes: AtomicU64,
     message_bytes: AtomicU64,
+    /// The lines that a binding's stream has not taken.
+    rejected: AtomicU64,
 }
 
 impl LocalOutput {
@@ -43,6 +45,7 @@ impl LocalOutput {
             records: AtomicU64::new(0),
             bytes: AtomicU64::new(0),
             message_bytes: AtomicU64::new(0),
+            rejected: AtomicU64::new(0),
         }))
     }
 
@@ -51,6 +54,11 @@ impl LocalOutput {
         self.records.fetch_add(written.records, Ordering::Relaxed);
         self.bytes.fetch_add(written.bytes, Ordering::Relaxed);
         self.message_bytes.fetch_add(message_bytes, Ordering::Relaxed);
+    }
+
+    pub(crate) fn count_rejected(&self) {
+        // Relaxed: a statistic.
+        self.rejected.fetch_add(1, Ordering::Relaxed);
     }
 
     /// Adds what the sender cannot know: the direct writes, and a write in which it is blocked.
@@ -62,6 +70,7 @@ impl LocalOutput {
         snapshot.accepted += records;
         snapshot.sender.delivered += records;
         snapshot.sender.bytes_wire += bytes;
+        self.add_rejected_to(snapshot);
 
         let Some(own) = snapshot.sender.receivers.first_mut() else { return };
         own.batches += records;
@@ -72,6 +81,21 @@ impl LocalOutput {
             own.is_connected = false;
             own.failures += 1;
             BLOCKED.clone_into(&mut own.last_failure);
+        }
+    }
+
+    fn add_rejected_to(&self, snapshot: &mut Snapshot) {
+        // Relaxed: a statistic.
+        let rejected = self.rejected.load(Ordering::Relaxed);
+        if rejected == 0 {
+            return;
+        }
+
+        snapshot.accepted += rejected;
+        let reason = DropReason::Rejected.name();
+        match snapshot.sender.dropped.iter_mut().find(|(name, _)| *name == reason) {
+            Some((_, count)) => *count += rejected,
+            None => snapshot.sender.dropped.push((reason, rejected)),
         }
     }
 }

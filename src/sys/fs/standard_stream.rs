@@ -1,10 +1,11 @@
 //! The identity of a standard stream, and a handle that writes to that stream and no other.
 
-use std::fs::{File, OpenOptions};
+use std::fs::{File, Metadata, OpenOptions};
 use std::io::{self, IsTerminal};
 use std::mem::ManuallyDrop;
 use std::os::fd::{AsFd, AsRawFd, OwnedFd, RawFd};
 use std::os::unix::fs::{FileTypeExt, MetadataExt, OpenOptionsExt};
+use std::path::{Path, PathBuf};
 
 use crate::sys::fs::descriptor::{Descriptor, duplicate_high};
 use crate::sys::fs::file_id::FileId;
@@ -47,7 +48,7 @@ impl StandardStream {
         let flags = unsafe { libc::fcntl(number, libc::F_GETFL) };
         let file = borrow(number);
         let metadata = file.metadata().ok().filter(|_| flags & libc::O_ACCMODE != libc::O_RDONLY);
-        let kind = match metadata.as_ref().map(std::fs::Metadata::file_type) {
+        let kind = match metadata.as_ref().map(Metadata::file_type) {
             Some(kind) if kind.is_fifo() || kind.is_socket() => Kind::Pipe,
             Some(_) if file.is_terminal() => Kind::Terminal,
             _ => Kind::Other,
@@ -100,12 +101,17 @@ pub(crate) fn is_interactive() -> bool {
 }
 
 /// A handle to the file, pipe or terminal that a standard stream referred to when the client was
-/// opened. It never writes elsewhere, even if the application redirects the descriptor.
+/// opened. It never writes elsewhere, even if the application redirects the descriptor, but it may
+/// have a [successor](PinnedStream::successor).
 pub(crate) struct PinnedStream {
     stream: StandardStream,
     original: ManuallyDrop<File>,
     /// Our duplicate of the descriptor, if we have one.
     duplicate: Option<Descriptor<File>>,
+    /// Whether the stream is a regular file.
+    is_file: bool,
+    /// The path that such a file had when the handle was created, if `/proc` shows it.
+    path: Option<PathBuf>,
 }
 
 impl PinnedStream {
@@ -117,7 +123,48 @@ impl PinnedStream {
         let original = borrow(stream.number);
         let may_hold = stream.kind != Kind::Pipe || stream.opener == fork::generation();
         let duplicate = (may_hold && stream.id.is_some()).then(|| duplicate(&original)).flatten();
-        Self { stream, original, duplicate }
+        let is_file = original.metadata().is_ok_and(|it| it.is_file());
+        let path = if is_file { path_of(stream.number) } else { None };
+        Self { stream, original, duplicate, is_file, path }
+    }
+
+    /// Returns a handle to the log file that has replaced this regular file as the standard stream,
+    /// as after a rotation.
+    pub(crate) fn successor(&self) -> Option<Self> {
+        if !self.is_file {
+            return None;
+        }
+        let current = self.original.metadata().ok().filter(Metadata::is_file)?;
+        let id = FileId::of(&current);
+        if Some(id) == self.stream.id || !self.is_replaced_by_log(id) {
+            return None;
+        }
+
+        let stream = StandardStream::identify(self.stream.number, self.stream.is_private);
+        (stream.id == Some(id)).then(|| Self::new(stream))
+    }
+
+    /// Tells a log file from a data file that has only got the number of a closed stream, or that
+    /// captures other output. `id` is the file that the descriptor now refers to.
+    fn is_replaced_by_log(&self, id: FileId) -> bool {
+        if self.path.as_deref().and_then(FileId::at) == Some(id) {
+            return true;
+        }
+
+        let number = self.stream.number;
+        // SAFETY: both calls only read the descriptor's flags.
+        let (status, flags) =
+            unsafe { (libc::fcntl(number, libc::F_GETFL), libc::fcntl(number, libc::F_GETFD)) };
+        // `dup2` clears close-on-exec. A failure returns -1, which has that flag set.
+        if status & libc::O_APPEND == 0 || flags & libc::FD_CLOEXEC != 0 {
+            return false;
+        }
+
+        // A database's journal is appended to as well, so the name decides where it is known.
+        match path_of(number) {
+            Some(path) => is_name_of_log(&path),
+            None => self.get().and_then(File::metadata).is_ok_and(|old| old.nlink() == 0),
+        }
     }
 
     /// Returns the stream for immediate use, or an error if no descriptor refers to it any more.
@@ -158,6 +205,17 @@ impl PinnedStream {
         let sample = io::pipe().and_then(|(end, _)| File::from(OwnedFd::from(end)).metadata());
         own.file_type().is_fifo() && sample.is_ok_and(|sample| sample.dev() == own.dev())
     }
+}
+
+fn path_of(number: RawFd) -> Option<PathBuf> {
+    std::fs::read_link(format!("/proc/self/fd/{number}")).ok()
+}
+
+/// Accepts names such as `app.log`, `app.log.1`, `error_log` and `app.out`.
+fn is_name_of_log(path: &Path) -> bool {
+    let name = path.file_name().unwrap_or_default().to_string_lossy();
+    let has_word_log = name.split(|it: char| !it.is_alphabetic()).any(|word| word == "log");
+    has_word_log || name.ends_with(".out") || name.ends_with(".err")
 }
 
 /// Returns a duplicate that forked children close, or else `None`.
