@@ -3,7 +3,8 @@
     python bindings/python/benches/usual.py [--rounds 7] [--check]
 
 Each figure is the median of the rounds' ratios. A round starts a process for each set-up, which
-writes the same lines to a file. `--check` exits with 1 if a limit is passed: for quiet machines.
+writes the same lines to a file. The console is a Python stream on that file, and is compared with
+`StreamHandler`. `--check` exits with 1 if a limit is passed: for quiet machines.
 """
 
 from __future__ import annotations
@@ -21,13 +22,20 @@ import logging, sys, time
 setup, path = sys.argv[1].split(), sys.argv[2]
 if "FileHandler" in setup:
     handler = logging.FileHandler(path)
+elif "StreamHandler" in setup:
+    handler = logging.StreamHandler(open(path, "w"))
 else:
     start = time.process_time()
     import logdrive
+    if "Handler" in setup:
+        logdrive.Handler
     if "import" in setup:
         sys.exit(print(time.process_time() - start))
     options = "".join("&" + word for word in setup if "=" in word)
-    handler = logdrive.Handler(f"file://{{path}}?name=bench&ring.dir={{path}}.ring&spool.dir={{path}}.spool{{options}}")
+    if "console" in setup:
+        handler = logdrive.Handler(open(path, "w"), name="bench", ring_dir=f"{{path}}.ring")
+    else:
+        handler = logdrive.Handler(f"file://{{path}}?name=bench&ring.dir={{path}}.ring&spool.dir={{path}}.spool{{options}}")
 if "accelerated" in setup:
     logdrive.accelerate()
 handler.setFormatter(logging.Formatter("%(asctime)s %(levelname)-8s %(name)s: %(message)s"))
@@ -50,6 +58,7 @@ ROWS = [
     ("the same with `redact`", "redact=password", 0.8),
     ("a recorded DEBUG call, automatic form", "recorder=debug", 0.2),
     ("the same in the explicit form, accelerated", "accelerated level=info recorder=debug", 0.2),
+    ("the console, accelerated", "console accelerated", 1),
 ]
 
 
@@ -59,7 +68,7 @@ def seconds(setup: str) -> float:
         path = pathlib.Path(folder, "app.log")
         measured = float(subprocess.check_output([sys.executable, "-c", WORKER, setup, path]))
         expected = 1 if "recorder" in setup else CALLS + 1
-        if setup != "import" and len(path.read_bytes().splitlines()) != expected:
+        if "import" not in setup and len(path.read_bytes().splitlines()) != expected:
             sys.exit(f"{setup}: the file does not have {expected} lines")
         return measured
 
@@ -69,7 +78,7 @@ def main() -> int:
     parser.add_argument("--rounds", type=int, default=7)
     parser.add_argument("--check", action="store_true")
     arguments = parser.parse_args()
-    setups = ["FileHandler", *(setup for _, setup, _ in ROWS), "import"]
+    setups = ["FileHandler", "StreamHandler", *(setup for _, setup, _ in ROWS), "import", "import Handler"]
     rounds = [{setup: seconds(setup) for setup in setups} for _ in range(arguments.rounds)]
 
     def median(setup: str) -> float:
@@ -77,11 +86,13 @@ def main() -> int:
 
     is_kept = True
     for name, setup, limit in ROWS:
-        ratio = statistics.median(measured[setup] / measured["FileHandler"] for measured in rounds)
+        peer = "StreamHandler" if "console" in setup else "FileHandler"
+        ratio = statistics.median(measured[setup] / measured[peer] for measured in rounds)
         is_kept &= ratio <= limit
-        times = f"{median(setup) * 1e6:.2f} / {median('FileHandler') * 1e6:.2f} µs = {ratio:.2f}"
-        print(f"| Python, {name} / `FileHandler` | {times} | <= {limit:g} | {'kept' if ratio <= limit else 'MISSED'} |")
+        times = f"{median(setup) * 1e6:.2f} / {median(peer) * 1e6:.2f} µs = {ratio:.2f}"
+        print(f"| Python, {name} / `{peer}` | {times} | <= {limit:g} | {'kept' if ratio <= limit else 'MISSED'} |")
     print(f"| Python, `import logdrive` after `logging` | {median('import') * 1e3:.1f} ms | - | - |")
+    print(f"| Python, the same with `logdrive.Handler` | {median('import Handler') * 1e3:.1f} ms | - | - |")
     return int(arguments.check and not is_kept)
 
 

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use logdrive_core::Config;
 use logdrive_core::config::OPTIONS;
+use logdrive_core::internals::client::{LentConsole, default_to_stderr, lend_console};
 use logdrive_core::internals::sys::forced_unwind;
 use pyo3::exceptions::PyTypeError;
 use pyo3::prelude::*;
@@ -18,6 +19,14 @@ use crate::{entry_point, logger};
 /// attributes.
 type Captured = (&'static str, String, Option<String>, String, Vec<(String, String)>);
 
+/// What `logdrive._standard_arguments.Translated.lend` makes, which describes the fields.
+#[derive(FromPyObject)]
+struct Console {
+    destination: String,
+    is_standard: bool,
+    is_default: bool,
+}
+
 /// The native half of `logdrive.Client`.
 #[pyclass(extends = Logger, subclass, frozen, module = "logdrive._native")]
 pub(crate) struct Client {
@@ -26,20 +35,34 @@ pub(crate) struct Client {
 
 #[pymethods]
 impl Client {
+    /// `_before_opening` is called once the options are known to be valid, and before anything is
+    /// recovered.
     #[new]
-    #[pyo3(signature = (url, sharing_key, /, **options))]
+    #[pyo3(signature = (
+        url, sharing_key, /, *, _console = None, _before_opening = None, **options
+    ))]
     fn new(
         py: Python<'_>,
         url: Option<&str>,
         sharing_key: Option<u64>,
+        _console: Option<Console>,
+        _before_opening: Option<&Bound<'_, PyAny>>,
         options: Option<&Bound<'_, PyDict>>,
     ) -> PyResult<PyClassInitializer<Self>> {
         forced_unwind::park_instead();
         entry_point::announce(py);
+
         let mut config = Config::new();
         if sharing_key.is_some() {
             config.prefer_direct_writes();
         }
+        if let Some(Console { destination, is_standard, is_default }) = _console {
+            lend_console(&mut config, LentConsole { destination, is_standard });
+            if is_default {
+                default_to_stderr(&mut config);
+            }
+        }
+
         let raise = |error| exception(py, &logdrive_core::Error::from(error));
         if let Some(url) = url {
             config.set("url", url).map_err(raise)?;
@@ -49,6 +72,11 @@ impl Client {
             config.set(&option_named(&name), &option_text(&name, &value)?).map_err(raise)?;
         }
         config.load_environment(std::env::vars_os()).map_err(raise)?;
+
+        if let Some(before_opening) = _before_opening {
+            config.check().map_err(raise)?;
+            before_opening.call0()?;
+        }
         let client = Handle::open(config, sharing_key).map_err(|error| exception(py, &error))?;
         let base = PyClassInitializer::from(Logger::new(client.clone()));
         Ok(base.add_subclass(Self { client }))

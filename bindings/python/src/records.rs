@@ -29,7 +29,7 @@ use crate::statics::{self, intern};
 use crate::style::{FastPath, Style};
 use crate::text::{Defects, Text};
 use crate::watch::Scrutiny;
-use crate::{percent, trace};
+use crate::{console, percent, trace};
 
 /// `logging.INFO`.
 pub(crate) const INFO: i64 = 20;
@@ -109,6 +109,8 @@ impl<'py> Reader<'py> {
 struct Target {
     logger: Py<Logger>,
     sends_location: bool,
+    /// Whether the handler writes the console's lines to its `_stream`.
+    prints: bool,
 }
 
 #[pymethods]
@@ -128,13 +130,18 @@ impl RecordHandler {
     }
 
     /// Sets the logger that receives the records.
-    fn _bind(&self, logger: &Bound<'_, Logger>, sends_location: bool) -> PyResult<()> {
+    fn _bind(
+        &self,
+        logger: &Bound<'_, Logger>,
+        sends_location: bool,
+        prints: bool,
+    ) -> PyResult<()> {
         forced_unwind::park_instead();
         let logger = Py::new(logger.py(), logger.get()._for_adapter(None, false))?;
         // Relaxed: see `Output::send`.
         self.followed_in.store(0, Ordering::Relaxed);
         let mut target = self.target.write().unwrap_or_else(PoisonError::into_inner);
-        let before = target.replace(Target { logger, sends_location });
+        let before = target.replace(Target { logger, sends_location, prints });
         // Dropped outside the lock, because the last reference to a client closes it.
         drop(target);
         drop(before);
@@ -142,12 +149,15 @@ impl RecordHandler {
     }
 
     /// Lets `handle` bypass `emit` while these methods are in place.
-    fn _enable_fast_path(&self, originals: &Bound<'_, PyAny>, needs_emit: bool) -> PyResult<()> {
+    fn _enable_fast_path(
+        slf: &Bound<'_, Self>,
+        originals: &Bound<'_, PyAny>,
+        needs_emit: bool,
+    ) -> PyResult<()> {
         forced_unwind::park_instead();
-        let (logger, _) = self.target(originals.py())?;
-        let writes_lines = AdapterApi::of(&logger.get().client().core).options().writes_lines;
+        let writes_lines = Output::of(slf)?.options().writes_lines;
         let fast_path = FastPath::new(originals.extract()?, needs_emit, writes_lines);
-        let _set_by_an_earlier_init = self.fast_path.set(fast_path);
+        let _set_by_an_earlier_init = slf.get().fast_path.set(fast_path);
         Ok(())
     }
 
@@ -357,16 +367,6 @@ impl RecordHandler {
         let recorder = self.recorder.load(Ordering::Relaxed);
         Wanted { recorder, paths: self.paths.load(Ordering::Relaxed) }
     }
-
-    /// Returns the logger, and whether to add source locations.
-    #[inline]
-    fn target<'py>(&self, py: Python<'py>) -> PyResult<(Bound<'py, Logger>, bool)> {
-        let target = self.target.read().unwrap_or_else(PoisonError::into_inner);
-        match &*target {
-            Some(target) => Ok((target.logger.bind(py).clone(), target.sends_location)),
-            None => Err(PyTypeError::new_err("the handler was not initialised")),
-        }
-    }
 }
 
 /// Returns whether a record may have an event dictionary of structlog, which `emit` unpacks.
@@ -399,13 +399,18 @@ pub(crate) struct Output<'a, 'py> {
     handler: &'a Bound<'py, RecordHandler>,
     logger: Bound<'py, Logger>,
     sends_location: bool,
+    prints: bool,
 }
 
 impl<'a, 'py> Output<'a, 'py> {
     #[inline]
     pub(crate) fn of(handler: &'a Bound<'py, RecordHandler>) -> PyResult<Self> {
-        let (logger, sends_location) = handler.get().target(handler.py())?;
-        Ok(Self { handler, logger, sends_location })
+        let target = handler.get().target.read().unwrap_or_else(PoisonError::into_inner);
+        let Some(Target { logger, sends_location, prints }) = &*target else {
+            return Err(PyTypeError::new_err("the handler was not initialised"));
+        };
+        let logger = logger.bind(handler.py()).clone();
+        Ok(Self { handler, logger, sends_location: *sends_location, prints: *prints })
     }
 
     /// Like [`Output::of`], but first reopens a closed handler.
@@ -465,7 +470,16 @@ impl<'a, 'py> Output<'a, 'py> {
             Content::Utf8(bytes) => Text::Borrowed(bytes),
         };
         let structured = Structured { fields: attributes.fields(), time, text: text.bytes() };
-        let written = logger.write(py, severity, None, (structured, source), line.as_ref());
+        let write = || logger.write(py, severity, None, (structured, source), line.as_ref());
+        let mut written = Ok(false);
+        let mut printed = Ok(());
+        if self.prints {
+            let api = AdapterApi::of(&client.core);
+            let lines = api.with_lent_console(severity, &mut || written = write());
+            printed = console::print(self.handler.as_any(), lines);
+        } else {
+            written = write();
+        }
         if written.is_err() {
             client.on_adapter_refusal();
         }
@@ -477,6 +491,7 @@ impl<'a, 'py> Output<'a, 'py> {
             followed_in.store(process, Ordering::Relaxed);
             self.handler.call_method0(intern!(py, "_follow_levels"))?;
         }
+        printed?;
         if matches!(source, Source::Call { is_disabled: true, .. }) {
             // A warning could run the application's callback.
             return Ok(None);

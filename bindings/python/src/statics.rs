@@ -8,6 +8,8 @@ use once_cell::race::OnceBox;
 use pyo3::prelude::*;
 use pyo3::types::{PyDict, PyString};
 
+use crate::trace;
+
 /// The modules that log calls need. Imports fail once finalization has emptied `sys.modules`.
 const HELPERS: [&str; 9] = [
     "logging",
@@ -40,7 +42,7 @@ pub(crate) fn interned<'py>(
     py: Python<'py>,
     text: &str,
 ) -> &'py Bound<'py, PyString> {
-    cell.get().unwrap_or_else(|| store(cell, PyString::intern(py, text).unbind())).bind(py)
+    cell.get_or_init(|| Box::new(PyString::intern(py, text).unbind())).bind(py)
 }
 
 /// Returns the value in `cell`, which `create` provides at first. Several threads may call it.
@@ -66,8 +68,11 @@ pub(crate) fn import<'py>(py: Python<'py>, name: &str) -> PyResult<Bound<'py, Py
 pub(crate) fn keep_helpers(py: Python<'_>) -> PyResult<()> {
     let kept = PyDict::new(py);
     for name in HELPERS {
-        kept.set_item(name, import(py, name)?)?;
+        // A program that has not loaded a module by now does not use it.
+        if let Some(module) = trace::loaded_module(&PyString::new(py, name)) {
+            kept.set_item(name, module)?;
+        }
     }
-    store(&KEPT_HELPERS, kept.unbind());
+    let _kept_by_an_earlier_call = KEPT_HELPERS.set(Box::new(kept.unbind()));
     Ok(())
 }

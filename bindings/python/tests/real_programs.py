@@ -8,6 +8,7 @@ when a line appears hold only on an idle machine.
 from __future__ import annotations
 
 import contextlib
+import gzip
 import http.client
 import os
 import re
@@ -17,7 +18,9 @@ import sys
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
+import pytest
 from conftest import PATIENCE_SECONDS, Programs, Receiver, assert_limit, wait_until
+from test_servers import Connection, listens
 
 ROOT = Path(__file__).parents[3]
 MIGRATION = ROOT / "docs" / "migration.md"
@@ -223,6 +226,49 @@ urlpatterns = [
     assert_limit(not missing, f"{len(missing)} lines are missing")
     assert_order(tmp_path, lambda number: [f"working on {number}\n", f"GET /work/{number} "])
     assert_tracebacks_were_in_time(tmp_path)
+
+
+@pytest.mark.parametrize("target", ["sys.stderr", "'stderr://'"])
+def test_gunicorn_with_captured_output_and_logrotate(tmp_path: Path, programs: Programs, target: str) -> None:
+    application = f"""
+        import logging, os, sys, logdrive
+        logging.basicConfig(level="INFO", format="%(message)s", handlers=[logdrive.Handler({target})])
+
+        def application(environ, start_response):
+            if environ["PATH_INFO"] != "/console":
+                logging.info("served %s", environ["PATH_INFO"])
+                assert logging.root.handlers[0].target.flush(60)
+            start_response("200 OK", [])
+            return [os.readlink("/proc/self/fd/2").encode()]
+    """
+    programs.write(application, "shop.py")
+    log, socket = tmp_path / "error.log", tmp_path / "http.sock"
+    rules = f"{log} {{\nrotate 9\ncreate\ncompress\ndelaycompress\npostrotate\nkill -USR1 $(cat pid)\nendscript\n}}\n"
+    configuration = programs.write(rules, "logrotate.conf")
+    logrotate = [peer("logrotate") / "usr/sbin/logrotate", "--force", "--state", "state", configuration]
+    libraries = ":".join(map(str, peer("logrotate").glob("usr/lib/*-linux-gnu")))
+
+    def get(path: str) -> str:
+        with contextlib.closing(Connection(socket)) as connection:
+            connection.request("GET", path)
+            response = connection.getresponse()
+            assert response.status == 200
+            return response.read().decode()
+
+    command = [sys.executable, "-m", "gunicorn", "--bind", f"unix:{socket}", "--pid", "pid", "--capture-output"]
+    with serving(tmp_path, "gunicorn", *command, "--error-logfile", log, "shop:application") as server:
+        server.wait_until(lambda: listens(socket), "gunicorn listens")
+        for day in range(3):
+            if day > 0:
+                run(tmp_path, *logrotate, LD_LIBRARY_PATH=libraries)
+            server.wait_until(lambda: get("/console") == str(log), "the worker has reopened its log")
+            for number in range(30):
+                get(f"/{day}/{number}")
+        server.terminate()
+
+    texts = [gzip.decompress((tmp_path / "error.log.2.gz").read_bytes()).decode(), read(tmp_path / "error.log.1"), read(log)]
+    for day, text in enumerate(texts):
+        assert re.findall("^served (.*)", text, re.MULTILINE) == [f"/{day}/{number}" for number in range(30)]
 
 
 def test_the_recipe_for_scrapy(tmp_path: Path, programs: Programs) -> None:

@@ -99,6 +99,29 @@ def test_each_threads_order_holds_through_bursts_and_pauses(tmp_path):
         assert [int(line[1]) for line in lines if line[0] == name] == list(range(6000))
 
 
+@pytest.mark.parametrize(
+    "set_up",
+    [
+        "logdrive.basicConfig(filename=sys.argv[1], level='INFO', linger='10s'); log = logging",
+        "from loguru import logger as log; from logdrive.loguru import Sink; log.remove(); log.add(Sink(sys.argv[1], linger='10s'))",
+        "from logdrive.structlog import LoggerFactory; log = LoggerFactory('file://' + sys.argv[1], linger='10s')()",
+    ],
+    ids=["logging", "loguru", "structlog"],
+)
+def test_an_error_after_a_burst_is_in_the_file_with_all_lines_before_it(programs, tmp_path, set_up):
+    source = f"""
+        import logging, os, sys, logdrive
+        {set_up}
+        for number in range(4999):
+            log.info("row")
+        log.error("the cause")
+        os._exit(0)
+    """
+    programs.run(source, str(tmp_path / "app.log"))
+    lines = lines_of(tmp_path / "app.log")
+    assert len(lines) == 5000 and lines[-1].endswith("the cause")
+
+
 def test_a_forked_job_writes_its_line_without_a_slot(programs, tmp_path, rings):
     path = tmp_path / "app.log"
     source = """

@@ -94,6 +94,8 @@ def logger_with(handler: logging.Handler) -> Iterator[logging.Logger]:
         ("logging.FileHandler", DICTIONARY % {"filename": "/dev/null"}),
         ("logging.FileHandler", INI % "('app.log', 'w', 'latin-1')"),
         ("logging.handlers.WatchedFileHandler", DICTIONARY % {"filename": "app.log", "formatter": "short"}),
+        ("logging.FileHandler", INI % "('app.log', 'w', 'locale', True)"),
+        ("logging.FileHandler", INI % "('new', 'x')"),
         (ROTATING, INI % "('app.log', 'w', 1e6, 5, 'latin-1')"),
         (TIMED, INI % "('new.log', 'midnight', 1, 5, 'latin-1', True)"),
     ],
@@ -130,6 +132,68 @@ def test_basic_config_sends_to_its_url_beside_given_handlers(programs: Programs,
 def test_a_path_with_a_formatter_is_accelerated(programs: Programs, tmp_path: Path) -> None:
     source = "import sys, logdrive; logdrive.basicConfig(filename=sys.argv[1]); print(logdrive.why_not_accelerated())"
     assert programs.run(source, str(tmp_path / "app.log")) == "None\n"
+
+
+@pytest.mark.parametrize("name", ["{}/12:30:45/train.log", "12:30:45/train.log", "./a:b@c.log", "{}/host:80"])
+def test_a_path_may_look_like_a_part_of_a_url(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, name: str) -> None:
+    monkeypatch.chdir(tmp_path)
+    (tmp_path / "12:30:45").mkdir()
+    with logger_with(logdrive.Handler(name.format(tmp_path))) as logger:
+        logger.error("hello")
+    assert Path(name.format(tmp_path)).read_text() == "hello\n"
+
+
+def test_a_small_size_limit_is_honoured(tmp_path: Path) -> None:
+    with logger_with(logdrive.Handler(tmp_path / "app.log", maxBytes=100, backupCount=9)) as logger:
+        for number in range(6):
+            logger.error("%039d", number)
+    assert [it.stat().st_size for it in tmp_path.glob("app.log*")] == [80] * 3
+
+
+@pytest.mark.parametrize(
+    ("arguments", "message"), [({"backupCount": 1}, "is not rotated"), ({"when": "D", "interval": 400}, "366 is used")]
+)
+def test_an_argument_that_is_honoured_in_part_causes_a_warning(tmp_path: Path, arguments: Any, message: str) -> None:
+    with pytest.warns(logdrive.DeliveryWarning, match=message):
+        logdrive.Handler(tmp_path / "app.log", **arguments).close()
+
+
+def test_mode_x_refuses_a_file_and_delay_keeps_it_until_the_first_record(tmp_path: Path) -> None:
+    path = tmp_path / "app.log"
+    path.write_text("earlier\n")
+    with pytest.raises(FileExistsError):
+        logdrive.Handler(path, mode="x")
+    with logger_with(logdrive.Handler(path, mode="w", delay=True)) as logger:
+        assert path.read_text() == "earlier\n"
+        logger.error("later")
+    assert path.read_text() == "later\n"
+
+
+@pytest.mark.parametrize("delay", [False, True])
+def test_mode_w_erases_no_recovered_line_in_silence(programs: Programs, tmp_path: Path, delay: bool) -> None:
+    source = f"""
+        import logging, os, sys, logdrive
+        logging.root.addHandler(logdrive.Handler(sys.argv[1], mode="w", delay={delay}, direct_writes=False, linger="10s"))
+        logging.warning(sys.argv[2])
+        if sys.argv[2] == "killed":
+            os._exit(0)
+    """
+    path = tmp_path / "app.log"
+    programs.run(source, str(path), "killed")
+    assert path.read_text() == ""
+    _, warned = programs.start(source, str(path), "next", stderr=subprocess.PIPE).communicate(timeout=PATIENCE_SECONDS)
+    assert (path.read_text(), "has erased 1" in warned) == (("next\n", True) if delay else ("killed\nnext\n", False))
+
+
+@pytest.mark.parametrize("force", [False, True])
+def test_a_second_basic_config_warns_unless_it_is_forced(programs: Programs, tmp_path: Path, force: bool) -> None:
+    source = f"""
+        import sys, logdrive
+        logdrive.basicConfig(filename=sys.argv[1])
+        logdrive.basicConfig(force={force})
+    """
+    program = programs.start(source, str(tmp_path / "app.log"), stderr=subprocess.PIPE)
+    assert ("program.py:4 has replaced" in program.communicate(timeout=PATIENCE_SECONDS)[1]) is not force
 
 
 def test_the_second_argument_is_still_the_level(tmp_path: Path) -> None:
@@ -212,11 +276,8 @@ def test_any_text_stream_gets_the_lines_without_secrets() -> None:
     ("arguments", "message"),
     [
         ({"mode": "ab"}, "mode='ab' is not supported; use"),
-        ({"mode": "w", "delay": True}, "remove `delay`"),
-        ({"maxBytes": 100, "backupCount": 1}, "maxBytes=100 is not supported; use a number from 1024"),
-        ({"backupCount": 1}, "add `maxBytes`, or when='h'"),
         ({"when": "W7"}, "when='W7' is not supported; use"),
-        ({"when": "D", "interval": 400}, "interval=400 is not supported; use a number from 1 to 366"),
+        ({"when": "D", "interval": 0}, "interval=0 is not supported; use"),
         ({"atTime": "02:30"}, "atTime='02:30' is not a datetime.time"),
         ({"target": "memory://"}, "`filename` and the URL"),
         ({"filename": None, "target": "memory://", "maxBytes": 4096}, "`maxBytes` needs a path"),

@@ -364,5 +364,7 @@ def test_the_import_loads_no_large_module(programs: Programs) -> None:
         import logdrive
         print(*set(sys.modules) - before)
     """
-    others = {name for name in programs.run(source).split() if not name.startswith(("logdrive", "_"))}
+    loaded = programs.run(source).split()
+    assert not {"logdrive._handler", "logdrive._levels", "logdrive._accelerate"} & set(loaded)
+    others = {name for name in loaded if not name.startswith(("logdrive", "_"))}
     assert others <= {"atexit", "contextlib", "contextvars", "gc"}

@@ -10,8 +10,6 @@ Use `logdrive.Handler` with the `logging` module, `logdrive.structlog` with stru
 """
 
 from logdrive import _backend  # noqa: F401 (must precede every import of _native)
-from logdrive._accelerate import accelerate, why_not_accelerated
-from logdrive._basic_config import basicConfig
 from logdrive._client import Client
 from logdrive._errors import (
     ConfigurationError,
@@ -21,7 +19,6 @@ from logdrive._errors import (
     TooManyStreamsError,
     UnavailableError,
 )
-from logdrive._handler import Handler
 from logdrive._native import VERSION as __version__
 from logdrive._native import Logger
 from logdrive._types import DeliveryWarning
@@ -29,6 +26,9 @@ from logdrive._types import DeliveryWarning
 # `typing` takes longer to import than all of logdrive.
 TYPE_CHECKING = False
 if TYPE_CHECKING:
+    from logdrive._accelerate import accelerate, why_not_accelerated
+    from logdrive._basic_config import basicConfig
+    from logdrive._handler import Handler
     from logdrive._logged_record import LoggedRecord
     from logdrive._middleware import ASGIMiddleware, WSGIMiddleware, request_id
 
@@ -55,15 +55,23 @@ __all__ = [
 
 
 def __getattr__(name: str) -> object:
-    if name == "LoggedRecord":
-        from logdrive._logged_record import LoggedRecord
-
-        return LoggedRecord
-    if name not in ("ASGIMiddleware", "WSGIMiddleware", "request_id"):
+    """Imports a module when one of its names is first used. Bundlers find only import statements."""
+    module: object
+    if name == "Handler":
+        import logdrive._handler as module
+    elif name == "basicConfig":
+        import logdrive._basic_config as module
+    elif name in ("accelerate", "why_not_accelerated"):
+        import logdrive._accelerate as module
+    elif name == "LoggedRecord":
+        import logdrive._logged_record as module
+    elif name in ("ASGIMiddleware", "WSGIMiddleware", "request_id"):
+        import logdrive._middleware as module
+    else:
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
-    from logdrive import _middleware
 
-    return getattr(_middleware, name)
+    globals()[name] = getattr(module, name)
+    return globals()[name]
 
 
 def __dir__() -> list[str]:

@@ -5,7 +5,7 @@ record. A call takes the usual path while it has any of these, even if they were
 
 - Another reader: a handler that accepts the level, such as a `StreamHandler` or pytest's `caplog`;
   a filter; a record factory; or a formatter that is not translated. A library's `NullHandler` does
-  not count. For the console, use `logdrive.Handler("stderr://")`.
+  not count. For the console, use `logdrive.Handler(sys.stderr)`.
 - An overridden or patched method that would see the record, as Sentry installs.
 - A need for the record itself: an exception, a stack, a custom level, `thread_name=True`,
   `extras=False`, named arguments with `redact`, a patched `time.time`, or `relativeCreated` or
@@ -87,7 +87,9 @@ def warn_if_useless() -> None:
     first = None
     for logger in _temporary.loggers():
         for level in _enabled_levels(logger):
-            if any(isinstance(it, _native.RecordHandler) for it in _obstacles.handlers_of(logger, level)):
+            ours = [it for it in _obstacles.handlers_of(logger, level) if isinstance(it, _native.RecordHandler)]
+            # A handler with `delay` opens at its first record, which calls this again.
+            if ours and not any(getattr(it, "_path_to_empty", None) for it in ours):
                 reason = why_not_accelerated(logger, level)
                 if reason is None:
                     return

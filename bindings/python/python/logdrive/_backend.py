@@ -1,10 +1,11 @@
 """Selects the native module, or the console fallback if it cannot be loaded."""
 
 import sys
-import zipimport
 
 
 def _reason(error: ImportError) -> str:
+    import zipimport
+
     if sys.platform != "linux":
         return f"there is none for {sys.platform}"
     if isinstance(__spec__.loader, zipimport.zipimporter):

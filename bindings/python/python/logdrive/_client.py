@@ -58,8 +58,10 @@ class Client(_native.Client):
         client = super().__new__(cls, url, id(on_warning) if cls._is_shared else None, **options)
         if fail_fast and client.failure is not None:
             raise UnavailableError(f"cannot load the native module: {client.failure}")
+        options.pop("_before_opening", None)
         client._opened_with = (url, {**options, "fail_fast": True} if fail_fast else options)
         client._on_warning = on_warning
+        _import_helpers(client)
         _exit.watch(client)
         return client
 
@@ -133,12 +135,20 @@ class SharedClient(Client):
         if not self._release():
             _warnings.follow_closed(self)
 
-    def _opened_again(self) -> SharedClient:
+    def _opened_again(self, before_opening: Callable[[], None] | None = None) -> SharedClient:
         """Returns a new client with the same configuration, level and callback."""
         url, options = self._opened_with
-        client = SharedClient(url, on_warning=self._on_warning, **options)
+        client = SharedClient(url, on_warning=self._on_warning, _before_opening=before_opening, **options)
         client.set_level(self._level_name())
         return client
+
+
+def _import_helpers(client: Client) -> None:
+    """Loads what the native module needs for this client's records, since a log call may be unable to import."""
+    if client._sends_types:
+        from logdrive import _trace  # noqa: F401
+    if client._recorder != "off":
+        from logdrive import _requests  # noqa: F401
 
 
 def _reopen(url: str | None, options: dict[str, Any], level: str | None = None) -> Client:

@@ -54,6 +54,7 @@ class Logger:
     _client: Client
     _topic: str
     _sends_types = _shows_colour = _shows_location = _shows_thread = _writes_lines = _writes_only_lines = False
+    _has_lent_console = _has_outputs = False
     _recorder = "off"
     _bound: Mapping[str, str] = MappingProxyType({})
 
@@ -246,7 +247,7 @@ class RecordHandler:
     def handle(self, record: logging.LogRecord) -> Any:
         return self._handle_formatted(record)  # type: ignore[attr-defined]
 
-    def _bind(self, logger: Logger, sends_location: bool) -> None:
+    def _bind(self, logger: Logger, sends_location: bool, prints: bool) -> None:
         self._logger, self._sends_location = logger, sends_location
 
     def _enable_fast_path(self, originals: object, needs_emit: bool) -> None:

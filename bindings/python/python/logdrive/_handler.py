@@ -46,12 +46,19 @@ class Handler(_native.RecordHandler, logging.Handler):
 
     It also takes the arguments of `StreamHandler`, `FileHandler`, `WatchedFileHandler`,
     `RotatingFileHandler` and `TimedRotatingFileHandler`, by name or by position, and then has their
-    default format. A string counts as a path if it has a dot or an existing directory, and no part
-    of a URL, such as a port; `filename` is always one. The file is created at once, even with
-    `delay`. `stream` is ignored beside another destination. Without any destination or option, the
-    handler writes to standard error. A text stream other than the process's own standard output or
-    error is written in Python, and of the options only `redact` applies to it. ConfigurationError
-    names an argument that cannot be honoured.
+    default format. A string counts as a path if it starts like one, has an existing directory, or has
+    a dot and no part of a URL, such as a port; `filename` is always one. The file is created at once,
+    even with `delay`. `stream` is ignored beside another destination. Without any destination or
+    option, the handler writes to `sys.stderr`. ConfigurationError names an argument that cannot be
+    honoured.
+
+    A stream is written and flushed in the call, as by `StreamHandler`. The URLs `stdout://` and
+    `stderr://` never wait for a reader, and neither do the process's own standard streams with
+    `direct_writes=False`. Lines that belong to no call, such as a rate limit's summary, go to the
+    descriptor of standard output if that is the stream, and otherwise to that of standard error.
+
+    An ERROR and all lines before it are in the handler's files when its call returns, unless
+    `flush_on` or `direct_writes=False` is set.
 
     The logger name, `extra=` and exception details become attributes; `location=True` adds file,
     line and function, and `thread_name=True` the thread. A custom formatter or an overridden
@@ -73,8 +80,6 @@ class Handler(_native.RecordHandler, logging.Handler):
     # Whether a plain formatter makes only the line of a file or stream, and not the message too.
     _keeps_message = False
     _has_warned_of_format = False
-    # Writes a record to the redirected console of `basicConfig`, as this handler's filters have left it.
-    _show_filtered: Callable[[logging.LogRecord], object] | None = None
 
     def __init__(
         self,
@@ -87,31 +92,41 @@ class Handler(_native.RecordHandler, logging.Handler):
         flush_timeout: float | None = None,
         encoding: str | None = None,
         errors: str | None = None,
+        _console: tuple[TextIO | None, str] | None = None,
         **options: Any,
     ) -> None:
         self._own: SharedClient | None = None
         level, named = _standard_arguments.name_positional(target, level, arguments)
         encoding = named.pop("encoding", encoding)
         errors = named.pop("errors", errors)
+        if encoding == "locale":
+            import locale
+
+            encoding = locale.getpreferredencoding(False)
         translated = _standard_arguments.translate(target, dict(**named, **options))
+        if _console is not None:
+            translated.lend(*_console)
+
         target, options = translated.target, translated.options
         self._encoding = (encoding or "utf-8", errors or "backslashreplace") if encoding or errors else None
         is_utf8 = codecs.lookup(encoding or "utf-8").name == "utf-8"
         self._writes_utf8 = is_utf8 and errors in (None, "backslashreplace")
         self._byte_order_mark = "".encode(encoding or "utf-8")
+        self._path_to_empty = translated.path_to_empty
         if target is None or isinstance(target, str):
-            target = self._own = SharedClient(target, **options)
+            before_opening = None if translated.is_delayed else self._take_emptying()
+            target = self._own = SharedClient(target, _before_opening=before_opening, **options)
         elif not isinstance(target, Logger):
             raise TypeError(f"target must be a client, a stream, a URL or a path, not {type(target).__name__}")
         elif options:
             raise TypeError("client options require a URL as the target")
         logging.Handler.__init__(self, level)
-        # The client comes first, so that wrong options leave the file as it is. Without the native
-        # module nothing reaches the file, so it must not be emptied either.
-        if translated.path_to_empty is not None and _native.__name__ == "logdrive._native":
-            os.truncate(translated.path_to_empty, 0)
+
         self._stream = translated.stream
-        self._buffered = translated.buffered
+        # With `memory://`, or without the native module, the core renders no lines.
+        is_foreign = self._stream is not None and not _standard_arguments.is_standard_stream(self._stream)
+        self._prints_itself = is_foreign and not target._has_outputs
+        self._only_prints = self._prints_itself and translated.is_only_stream
         self._has_standard_line = translated.is_standard and target._writes_lines
         self.target = target
         self.flush_timeout = flush_timeout
@@ -124,7 +139,7 @@ class Handler(_native.RecordHandler, logging.Handler):
         self._thread_name = thread_name
         self._writes_lines = target._writes_lines
         self._has_begun = False
-        self._bind(target, location)
+        self._bind(target, location, self._stream is not None and target._has_lent_console)
         self._announce_formatter()
         self._is_automatic = False
         self._has_records = False
@@ -135,9 +150,26 @@ class Handler(_native.RecordHandler, logging.Handler):
         if target._sends_types:
             _trace.capture_at_creation()
 
+        for warning in translated.warnings:
+            target._warn_of_configuration(warning)
+        if self._own is not None and self._path_to_empty is not None:
+            # The first record opens it again, and empties the file.
+            self._own.close()
+
+    def _take_emptying(self) -> Callable[[], None] | None:
+        """Returns what `mode="w"` must do before a client opens, which writes the lines that a killed run has left."""
+        path, self._path_to_empty = self._path_to_empty, None
+        if path is None:
+            return None
+
+        def empty() -> None:
+            with contextlib.suppress(FileNotFoundError):
+                os.truncate(path, 0)
+
+        return empty
+
     def _offer_fast_path(self) -> None:
-        uses_stream = self._stream is not None or self._buffered is not None
-        if not uses_stream and not self._has_late_mixin() and _originals.is_plain(_originals.default_formatter()):
+        if not self._prints_itself and not self._has_late_mixin() and _originals.is_plain(_originals.default_formatter()):
             needs_emit = self._extras is False or self._thread_name or IS_SUBINTERPRETER
             self._enable_fast_path(_originals.Originals(self, _HANDLE, _EMIT), needs_emit)
 
@@ -178,18 +210,12 @@ class Handler(_native.RecordHandler, logging.Handler):
         try:
             if IS_SUBINTERPRETER:
                 _levels.poll()
-            if self._buffered is not None:
-                # Earlier prints come first. The stream may be closed, or in use by an interrupted call.
-                with contextlib.suppress(OSError, ValueError, RuntimeError):
-                    self._buffered.flush()
-            if self._stream is not None:
+            if self._prints_itself:
                 self._print(record, self._redacted_line(record, self.format) + self.terminator)
-            elif not self._send_quickly(record):
+            if not self._only_prints and not self._send_quickly(record):
                 self._send(record)
         except Exception:
             self.handleError(record)
-        if self._show_filtered is not None and self.filters:
-            self._show_filtered(record)
 
     def _masked(self, record: logging.LogRecord, masking: _masking.Masking) -> logging.LogRecord:
         """Returns the record for the formatter. The core gets the original, and masks its attributes itself."""
@@ -208,12 +234,26 @@ class Handler(_native.RecordHandler, logging.Handler):
         return masking.scan(_masking.format_record(format, self._masked(record, masking)))
 
     def _print(self, record: logging.LogRecord, line: str) -> None:
-        """Writes to a stream that the core cannot reach, as `logging.StreamHandler` does."""
+        """Writes to the stream without the core, as `logging.StreamHandler` does."""
         is_enabled = record.levelno >= self.target._level * 10 and not hasattr(record, _formatting.OWN_LEVEL_FIELD)
         if self._stream is not None and is_enabled:
             self._stream.write(line)
             if hasattr(self._stream, "flush"):
                 self._stream.flush()
+
+    def _decoded(self, lines: bytes) -> str:
+        """Returns the text of the console's lines. Only those of a formatter have the handler's encoding."""
+        is_encoded = self._writes_lines and (self.formatter or self._has_standard_line)
+        encoding = self._encoding[0] if self._encoding and is_encoded else "utf-8"
+        return lines.decode(encoding, "backslashreplace")
+
+    def _print_past_buffer(self, text: str, error: RuntimeError) -> None:
+        """Saves the line of a signal handler that has interrupted a write to the same stream."""
+        if self._stream is None or not str(error).startswith("reentrant call"):
+            raise error
+        rest = text.encode(self._stream.encoding, "backslashreplace")
+        while rest:
+            rest = rest[os.write(self._stream.fileno(), rest) :]
 
     def _send(self, given: logging.LogRecord) -> None:
         is_custom = _originals.has_custom_format(self)
@@ -311,8 +351,15 @@ class Handler(_native.RecordHandler, logging.Handler):
         self.acquire()
         try:
             if self._own is not None and self._own.closed:
-                self.target = self._own = self._own._opened_again()
-                self._bind(self.target, self._location)
+                empty = self._take_emptying()
+                erased = self._own.stats().get("adopted_delivered") if empty else 0
+                self.target = self._own = self._own._opened_again(empty)
+                self._bind(self.target, self._location, self._stream is not None and self.target._has_lent_console)
+                if erased:
+                    self.target._warn_of_configuration(
+                        f"mode='w' has erased {erased} lines that were recovered from an earlier run; "
+                        "remove `delay` to keep such lines"
+                    )
                 self._has_begun = False
                 self._announce_formatter()
                 _levels.register(self)

@@ -9,6 +9,7 @@ import logging
 import os
 import re
 import sys
+from types import SimpleNamespace
 
 from logdrive import _environment
 from logdrive._errors import ConfigurationError
@@ -37,15 +38,17 @@ _PERIODS = {
     **{f"W{day}": (7 * _DAY_SECONDS, _DATE) for day in range(7)},
 }
 # The limits of `rotate.bytes`, `rotate.keep` and `rotate.interval`.
-_BYTES_MIN = 1 << 10
 _BYTES_MAX = 1 << 40
 _BACKUPS_MAX = 100_000
 _INTERVAL_SECONDS_MAX = 366 * _DAY_SECONDS
 
-# A scheme, a port, a password, an unexpanded variable or a query.
-_SIGN_OF_URL = r"://|:\d+($|[,/?])|:.*@|\$|\?.*="
-# What cannot be a host and a topic: an explicit start, or a log's suffix below a plain name.
-_SIGN_OF_PATH = r"\.{0,2}/[^/]|[\w-]+/.*\.(log|txt|jsonl?)$"
+# A scheme or a query.
+_SIGN_OF_URL = r"://|\?.*="
+# A port, a password or an unexpanded variable. The name of a directory or file may have those too.
+_HINT_OF_URL = r":\d+($|[,/?])|:.*@|\$"
+_START_OF_PATH = r"\.{0,2}/[^/]"
+# What cannot be a host and a topic: a log's suffix below a plain name.
+_SIGN_OF_PATH = r"[\w-]+/.*\.(log|txt|jsonl?)$"
 _URL_ESCAPES = str.maketrans({"%": "%25", "?": "%3F", "#": "%23", " ": "%20"})
 _DEVICES = {"/dev/stdout": "stdout://", "/dev/stderr": "stderr://"}
 
@@ -58,24 +61,56 @@ class Translated:
         self.options = options
         # Whether a path or a stream has named the destination, as for a standard handler.
         self.is_standard = is_standard
-        # A stream that only Python can write to.
+        # The Python stream that gets the console's lines.
         self.stream: TextIO | None = None
-        # Standard output, if `print` leaves its lines in a buffer.
-        self.buffered: TextIO | None = None
-        # The file that `mode="w"` empties.
+        # Whether that stream is the only destination that was asked for.
+        self.is_only_stream = False
+        # The file that `mode="w"` empties, and whether `delay` postpones that until the first record.
         self.path_to_empty: str | None = None
+        self.is_delayed = False
+        # Each describes an argument that is honoured only in part.
+        self.warnings: list[str] = []
+
+    def lend(self, stream: TextIO | None, destination: str = "main") -> None:
+        """Has the calls write the lines of a destination to `stream`, if that is a console."""
+        self.stream = stream
+        self.is_only_stream = destination == "main"
+        self.options["_console"] = SimpleNamespace(
+            destination=destination if stream is not None else "",
+            # Whether the core can reach the stream by its descriptor.
+            is_standard=is_standard_stream(stream),
+            # Whether the console is the destination if no variable names another.
+            is_default=self.target is None and not self.options,
+        )
+
+
+def is_standard_stream(stream: object) -> bool:
+    return stream is sys.__stdout__ or stream is sys.__stderr__
+
+
+def url_of_console(stream: object) -> str:
+    """Returns where the core writes the lines that belong to no call, such as a rate limit's summary."""
+    return "stdout://" if stream is not None and stream is sys.__stdout__ else "stderr://"
 
 
 def is_path(target: object) -> bool:
     """Returns whether `target` names a file. A mistyped URL must fail instead of becoming one."""
     if not isinstance(target, str):
-        return isinstance(target, os.PathLike)
+        return isinstance(target, (os.PathLike, bytes))
     if re.search(_SIGN_OF_URL, target):
         return False
-    if re.match(_SIGN_OF_PATH, target):
-        return True
+
     directory = os.path.dirname(target)
-    return os.path.isdir(directory) if directory else "." in target
+    if re.match(_START_OF_PATH, target) or os.path.isdir(directory) or os.path.isfile(target):
+        return True
+    if re.search(_HINT_OF_URL, target):
+        return False
+    return bool(re.match(_SIGN_OF_PATH, target)) if directory else "." in target
+
+
+def _may_be_path(target: object) -> bool:
+    """Beside the arguments of a file handler, a plain word is a file's name too."""
+    return is_path(target) or (isinstance(target, str) and re.fullmatch(r"[\w-]+", target) is not None)
 
 
 def name_positional(target: object, level: Any, rest: tuple[Any, ...]) -> tuple[Any, dict[str, Any]]:
@@ -85,7 +120,7 @@ def name_positional(target: object, level: Any, rest: tuple[Any, ...]) -> tuple[
     `when`.
     """
     names: tuple[str, ...] = ()
-    if is_path(target) and isinstance(level, str):
+    if isinstance(level, str) and _may_be_path(target):
         if level.upper() in _PERIODS:
             names = _OF_TIMED
         elif re.fullmatch("[rwax][bt+]*", level):
@@ -109,7 +144,7 @@ def translate(target: Any, arguments: dict[str, Any]) -> Translated:
             "`filename` and the URL or target both name the destination; remove one, or add the "
             'file as destination_file="file://./app.log"'
         )
-    if filename is not None or is_path(target):
+    if filename is not None or is_path(target) or (given and _may_be_path(target)):
         return _of_file(os.fsdecode(target if filename is None else filename), given, options)
     for name, value in given.items():
         if value and (name, value) != ("mode", "a") and name != "delay":
@@ -124,13 +159,13 @@ def translate(target: Any, arguments: dict[str, Any]) -> Translated:
         return Translated(target, options)
     if stream is not None:
         return _of_stream(stream, options)
-    if options or _environment.variable("LOGDRIVE_URL") or _has_otel_endpoint():
+    if _environment.variable("LOGDRIVE_URL"):
         return Translated(None, options)
-    return _of_stream(sys.stderr, options)
 
-
-def _has_otel_endpoint() -> bool:
-    return any(_environment.variable(f"OTEL_EXPORTER_OTLP_{name}") for name in ("ENDPOINT", "LOGS_ENDPOINT"))
+    # The core chooses between OpenTelemetry's endpoint and standard error.
+    translated = Translated(None, options, is_standard=True)
+    translated.lend(sys.stderr)
+    return translated
 
 
 def _of_stream(stream: Any, options: dict[str, Any]) -> Translated:
@@ -138,12 +173,8 @@ def _of_stream(stream: Any, options: dict[str, Any]) -> Translated:
         raise ConfigurationError(
             f"`stream` is a {type(stream).__name__}, which has no `write`; in a dictConfig, use ext://sys.stdout"
         )
-    is_stdout = stream is not None and stream is sys.__stdout__
-    translated = Translated("stdout://" if is_stdout else "stderr://", options, is_standard=True)
-    if not is_stdout and stream is not sys.__stderr__:
-        translated.stream = stream
-    if is_stdout and not (getattr(stream, "line_buffering", False) or getattr(stream, "write_through", False)):
-        translated.buffered = stream
+    translated = Translated(url_of_console(stream), options, is_standard=True)
+    translated.lend(stream)
     return translated
 
 
@@ -151,58 +182,71 @@ def _of_file(filename: str, given: dict[str, Any], options: dict[str, Any]) -> T
     path = os.path.abspath(filename)
     if path in _DEVICES:
         return Translated(_DEVICES[path], options, is_standard=True)
+
     mode = given.get("mode", "a")
-    if not re.fullmatch("[wa][t+]*", str(mode)):
-        raise ConfigurationError(f"mode={mode!r} is not supported; use 'a' or 'w'")
+    if not re.fullmatch("[wax][t+]*", str(mode)):
+        raise ConfigurationError(f"mode={mode!r} is not supported; use 'a', 'w' or 'x'")
     if (given.get("maxBytes") or 0) > 0:
         # `RotatingFileHandler` does the same.
         mode = "a"
-    if given.get("delay") and not mode.startswith("a"):
-        raise ConfigurationError(f"`delay` cannot postpone mode={mode!r}; remove `delay`, or use mode='a'")
-    rotation = _rotation(os.path.basename(path), given)
+    if mode.startswith("x") and os.path.lexists(path):
+        raise FileExistsError(f"mode={mode!r} needs a new file, but {path} exists")
+
+    translated = Translated(f"file://{path.translate(_URL_ESCAPES)}", {}, is_standard=True)
+    rotation = _rotation(os.path.basename(path), given, translated.warnings)
     if "rotate_name" in options:
         rotation.pop("rotate_pattern", None)
-    translated = Translated(f"file://{path.translate(_URL_ESCAPES)}", {**rotation, **options}, is_standard=True)
+    translated.options = {**rotation, **options}
+
     if mode.startswith("w") and os.path.isfile(path):
         translated.path_to_empty = path
+        translated.is_delayed = bool(given.get("delay"))
     return translated
 
 
-def _rotation(name: str, given: dict[str, Any]) -> dict[str, Any]:
+def _rotation(name: str, given: dict[str, Any], warnings: list[str]) -> dict[str, Any]:
     size_bytes = int(given.get("maxBytes") or 0)
     backups = int(given.get("backupCount") or 0)
     options: dict[str, Any]
     if any(argument in given for argument in _TIMED):
-        options, suffix = _schedule(given)
-    elif backups > 0 and "maxBytes" not in given:
-        raise ConfigurationError(
-            "`backupCount` does not say when to rotate; add `maxBytes`, or when='h' for the default "
-            "of TimedRotatingFileHandler"
-        )
+        options, suffix = _schedule(given, warnings)
     elif backups > 0 and size_bytes > 0:
         options, suffix = {}, "%i"
     else:
         # `RotatingFileHandler` never rotates if either is zero.
+        if backups > 0 and "maxBytes" not in given:
+            warnings.append(
+                f"{name} is not rotated, because `backupCount` does not say when; add `maxBytes`, or "
+                "when='h' for the default of TimedRotatingFileHandler"
+            )
         return {}
+
     if size_bytes > 0:
-        options["rotate_bytes"] = _within("maxBytes", size_bytes, _BYTES_MIN, _BYTES_MAX)
-    if backups > 0:
-        options["rotate_keep"] = _within("backupCount", backups, 1, _BACKUPS_MAX)
+        options["rotate_bytes"] = min(size_bytes, _BYTES_MAX)
+    # A larger count stands for no limit.
+    if 0 < backups <= _BACKUPS_MAX:
+        options["rotate_keep"] = backups
     # A pattern cannot spell these characters, so such a file's backups get the default names.
     if not re.search("^~|[{}]", name):
         options["rotate_pattern"] = f"{name.replace('%', '%%')}.{suffix}"
     return options
 
 
-def _schedule(given: dict[str, Any]) -> tuple[dict[str, Any], str]:
+def _schedule(given: dict[str, Any], warnings: list[str]) -> tuple[dict[str, Any], str]:
     """Returns the options for a `TimedRotatingFileHandler`, and the suffix of its rotated files."""
     when = str(given.get("when", "h")).upper()
     if when not in _PERIODS:
         raise ConfigurationError(f"when={given['when']!r} is not supported; use S, M, H, D, midnight or W0 to W6")
     unit_seconds, suffix = _PERIODS[when]
-    count = _within("interval", given.get("interval", 1), 1, _INTERVAL_SECONDS_MAX // unit_seconds)
+    count = given.get("interval", 1)
+    if not isinstance(count, (int, float)) or count * unit_seconds < 1:
+        raise ConfigurationError(f"interval={count!r} is not supported; use a number that makes a second or more")
+    count_max = _INTERVAL_SECONDS_MAX // unit_seconds
+    if count > count_max:
+        warnings.append(f"interval={count!r} is longer than a year, so {count_max} is used")
+
     options = {
-        "rotate_interval": f"{int(count * unit_seconds)}s",
+        "rotate_interval": f"{int(min(count, count_max) * unit_seconds)}s",
         "time_zone": "utc" if given.get("utc") else "local",
     }
     at_time = given.get("atTime")
@@ -216,9 +260,3 @@ def _schedule(given: dict[str, Any]) -> tuple[dict[str, Any], str]:
         day = int(when[1]) + (at_time is None)
         options["rotate_at"] = f"{_WEEKDAYS[day % 7]} {time}"
     return options, suffix
-
-
-def _within(name: str, value: Any, lowest: int, highest: int) -> Any:
-    if not isinstance(value, (int, float)) or not lowest <= value <= highest:
-        raise ConfigurationError(f"{name}={value!r} is not supported; use a number from {lowest} to {highest}")
-    return value

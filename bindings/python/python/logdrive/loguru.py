@@ -86,7 +86,7 @@ class Sink:
             # loguru has only now shown that it has added the sink.
             self._has_written = True
             _levels.update()
-        if handler._stream is not None:
+        if handler._only_prints:
             handler._print(logging.makeLogRecord(fields), formatted)
             return
         try:
@@ -105,7 +105,7 @@ class Sink:
         masked = masking.field("", extra)
         arguments = _loguru_format.listed_arguments(self._handler.target._is_redacted)
         masking.field("", arguments)
-        if masked is extra and not arguments and self._handler._stream is None:
+        if masked is extra and not arguments and not self._handler._only_prints:
             return text, formatted
 
         line = masking.scan(_loguru_format.with_values(formatted, masked))

@@ -1,0 +1,248 @@
+"""A console that is given as a Python stream is written in the call, and its URL follows a reopened log."""
+
+from __future__ import annotations
+
+import contextlib
+import io
+import json
+import logging
+import os
+import re
+import subprocess
+import sys
+from textwrap import dedent
+
+import pytest
+from conftest import PATIENCE_SECONDS, wait_until
+
+import logdrive
+
+# Each defines `log`, whose lines on standard output are the bare messages.
+SET_UPS = {
+    "handler": "logging.basicConfig(level='INFO', format='%(message)s', handlers=[logdrive.Handler(sys.stdout)])",
+    "basicConfig": "logdrive.basicConfig(level='INFO', format='%(message)s', stream=sys.stdout)",
+    "with a server": "logdrive.basicConfig(sys.argv[1], level='INFO', format='%(message)s', stream=sys.stdout)",
+    "layout": "logdrive.basicConfig(level='INFO', layout='{message}', stream=sys.stdout)",
+    "loguru": "from loguru import logger as log; import logdrive.loguru; log.remove(); "
+    "log.add(logdrive.loguru.Sink(sys.stdout), format='{message}')",
+}
+
+
+def program(set_up: str, rest: str) -> str:
+    return f"import logging, os, signal, sys, logdrive\nlog = logging\n{SET_UPS[set_up]}\n{dedent(rest)}"
+
+
+@contextlib.contextmanager
+def logging_to(*arguments, **options):
+    with contextlib.closing(logdrive.Handler(*arguments, **options)) as handler:
+        logger = logging.Logger("shop")
+        logger.addHandler(handler)
+        yield logger, handler
+
+
+@pytest.mark.parametrize("set_up", SET_UPS)
+def test_a_burst_keeps_its_order_with_prints_and_needs_no_exit(programs, receiver, monkeypatch, set_up):
+    monkeypatch.delenv("PYTHONUNBUFFERED", raising=False)
+    rest = """
+        for number in range(0, 6000, 2):
+            print(number)
+            log.info(str(number + 1))
+        os._exit(0)
+    """
+    assert programs.run(program(set_up, rest), receiver.url()).split() == [str(it) for it in range(6000)]
+    if set_up == "with a server":
+        assert sorted(map(int, receiver.drained())) == list(range(1, 6000, 2))
+
+
+@pytest.mark.parametrize("set_up", ["handler", "basicConfig", "with a server"])
+def test_the_console_is_accelerated_and_counted(programs, receiver, set_up):
+    rest = """
+        logdrive.accelerate()
+        log.info("hello")
+        stats = logging.root.handlers[0].target.health()[-1]["stats"]
+        print(logdrive.why_not_accelerated(), stats["accepted"], stats["delivered"])
+    """
+    assert programs.run(program(set_up, rest), receiver.url()) == "hello\nNone 1 1\n"
+
+
+def test_any_stream_has_the_options_and_further_destinations(receiver):
+    stream = io.StringIO()
+    options = {"format": "json", "redact": "password", "destination_central": f"receivers://{receiver.address}/app-logs"}
+    with logging_to(stream, **options) as (logger, handler):
+        handler.target.set_levels("info,noisy=error")
+        logger.debug("below the level")
+        handler.handle(logging.makeLogRecord({"name": "noisy", "levelno": logging.INFO, "msg": "below its rule"}))
+        logger.info("login", extra={"password": "sesame"})
+        line = json.loads(stream.getvalue())
+    assert (line["message"], line["password"]) == ("login", "[REDACTED]")
+    assert len(receiver.messages()) == 1
+
+
+@pytest.mark.parametrize("stream", ["sys.stdout", "io.StringIO()"])
+def test_the_recorder_ships_to_the_stream_before_the_error(programs, stream):
+    source = f"""
+        import io, logging, os, sys, logdrive
+        stream = {stream}
+        logdrive.basicConfig(level="INFO", format="%(message)s", stream=stream, recorder="debug")
+        logging.info("first")
+        logging.debug("recorded")
+        print("printed", file=stream)
+        logging.error("failed")
+        print("" if stream is sys.stdout else stream.getvalue(), flush=True)
+        os._exit(0)
+    """
+    assert programs.run(source).split() == ["first", "printed", "recorded", "failed"]
+
+
+def test_a_stream_that_fails_is_reported_and_costs_the_server_nothing(receiver):
+    stream = io.StringIO()
+    with logging_to(stream, destination_central=f"receivers://{receiver.address}/app-logs", warnings=False) as (logger, handler):
+        failed = []
+        handler.handleError = lambda record: failed.append((record.msg, sys.exc_info()[0]))
+        stream.close()
+        logger.error("hello")
+        assert failed == [("hello", ValueError)]
+        assert handler.target.flush(PATIENCE_SECONDS) is False
+        assert handler.target.stats()["dropped"] == {"rejected": 1}
+    assert receiver.messages() == ["hello"]
+
+
+def test_the_line_of_a_signal_handler_survives_an_interrupted_write(programs, monkeypatch):
+    monkeypatch.delenv("PYTHONUNBUFFERED", raising=False)
+    rest = """
+        import io
+
+        class Interrupted(io.FileIO):
+            def write(self, data):
+                if b"outer" in bytes(data):
+                    signal.raise_signal(signal.SIGUSR1)
+                return super().write(data)
+
+        signal.signal(signal.SIGUSR1, lambda *_: log.info("inner"))
+        stream = io.TextIOWrapper(io.BufferedWriter(Interrupted(1, "w", closefd=False)))
+        logdrive.basicConfig(format="%(message)s", stream=stream, force=True)
+        log.info("outer")
+    """
+    assert programs.run(program("basicConfig", rest)) == "inner\nouter\n"
+
+
+def test_greenlets_and_forked_children_write_their_own_lines(programs):
+    rest = """
+        import gevent
+        gevent.joinall([gevent.spawn(log.info, "greenlet") for _ in range(3)])
+        if (child := os.fork()) == 0:
+            log.info("child")
+            os._exit(0)
+        os.waitpid(child, 0)
+        log.info("parent")
+    """
+    source = "from gevent import monkey; monkey.patch_all()\n" + program("basicConfig", rest)
+    assert programs.run(source, flags=("-W", "ignore::DeprecationWarning")).split() == [*["greenlet"] * 3, "child", "parent"]
+
+
+def test_the_console_needs_no_free_descriptor(programs):
+    rest = """
+        import resource
+        resource.setrlimit(resource.RLIMIT_NOFILE, (3, 3))
+        log.error("too many open files")
+    """
+    output, _ = programs.start(program("basicConfig", rest), stderr=subprocess.PIPE).communicate(timeout=PATIENCE_SECONDS)
+    assert output == "too many open files\n"
+
+
+@pytest.mark.parametrize("arguments", ["'stdout://'", "sys.stdout, direct_writes=False"])
+def test_the_ring_keeps_an_error_from_waiting_for_a_full_pipe(programs, tmp_path, arguments):
+    source = f"""
+        import logging, pathlib, sys, logdrive
+        handler = logdrive.Handler({arguments})
+        logging.root.addHandler(handler)
+        for number in range(300):
+            logging.error("x" * 999)
+        pathlib.Path(sys.argv[1]).write_text(str(handler.target.stats()["delivered"]))
+    """
+    ended = tmp_path / "ended"
+    with programs.start(source, str(ended)) as job:
+        wait_until(lambda: ended.exists() and ended.read_text(), "the calls have returned")
+        assert int(ended.read_text()) < 300
+        assert job.stdout.read().count("\n") == 300
+
+
+@pytest.mark.parametrize("target", ["sys.stderr", "'stderr://'", "'stderr://?direct_writes=false'"])
+def test_a_reopened_standard_error_is_followed(programs, tmp_path, target):
+    source = f"""
+        import logging, os, sys, logdrive
+        os.chdir(sys.argv[1])
+        def reopen(name):
+            os.dup2(os.open(name, os.O_WRONLY | os.O_APPEND | os.O_CREAT), 2)
+        def log(text):
+            logging.warning(text)
+            assert logging.root.handlers[0].target.flush(60)
+        reopen("console")
+        logging.basicConfig(format="%(message)s", handlers=[logdrive.Handler({target})])
+        log("first")
+        os.rename("console", "console.1")
+        reopen("console")
+        log("second")
+        reopen("other.log")
+        log("third")
+    """
+    programs.run(source, str(tmp_path))
+    assert [(tmp_path / it).read_text() for it in ("console.1", "console", "other.log")] == ["first\n", "second\n", "third\n"]
+
+
+@pytest.mark.parametrize(
+    "reuse",
+    [
+        "os.set_inheritable(os.open('data', os.O_WRONLY | os.O_CREAT), True)",
+        "os.set_inheritable(os.open('data', os.O_WRONLY | os.O_CREAT | os.O_APPEND), True)",
+        "os.open('data.log', os.O_WRONLY | os.O_CREAT | os.O_APPEND)",
+        "ends = socket.socketpair()",
+    ],
+)
+def test_the_url_does_not_follow_a_reused_number(programs, tmp_path, reuse):
+    source = f"""
+        import logging, os, socket, sys, logdrive
+        os.chdir(sys.argv[1])
+        os.dup2(os.open("app.log", os.O_WRONLY | os.O_APPEND | os.O_CREAT), 1)
+        logging.basicConfig(format="%(message)s", handlers=[logdrive.Handler("stdout://")])
+        logging.warning("first")
+        os.close(1)
+        {reuse}
+        os.fstat(1)
+        logging.warning("second")
+    """
+    programs.run(source, str(tmp_path))
+    assert (tmp_path / "app.log").read_text() == "first\nsecond\n"
+
+
+@pytest.mark.parametrize(
+    ("variable", "value", "warns"),
+    [("OTEL_LOGS_EXPORTER", "none", False), ("OTEL_SDK_DISABLED", "true", False), ("OTEL_EXPORTER_OTLP_PROTOCOL", "grpc", True)],
+)
+def test_an_endpoint_that_is_off_or_unusable_leaves_the_console(programs, down, variable, value, warns):
+    source = """
+        import logging, logdrive
+        logging.root.addHandler(logdrive.Handler())
+        logging.error("hello")
+    """
+    environment = {**os.environ, "OTEL_EXPORTER_OTLP_ENDPOINT": down.replace("receivers", "http"), variable: value}
+    job = programs.start(source, env=environment, stderr=subprocess.PIPE)
+    _, console = job.communicate(timeout=PATIENCE_SECONDS)
+    assert job.returncode == 0 and re.search("^hello$", console, re.MULTILINE)
+    assert ("endpoint cannot be used" in console) is warns
+
+
+def test_a_warning_names_exhausted_descriptors(programs, tmp_path):
+    source = """
+        import os, resource, sys, logdrive
+        client = logdrive.Client(sys.argv[1], on_warning=print)
+        client.start()
+        resource.setrlimit(resource.RLIMIT_NOFILE, (3, 3))
+        for _ in range(2000):
+            client.info(os.urandom(1000).hex())
+            client.flush(0)
+        client.close(5)
+    """
+    job = programs.start(source, f"file://{tmp_path}/app.log", stderr=subprocess.PIPE)
+    output, _ = job.communicate(timeout=PATIENCE_SECONDS)
+    assert "would lose records; the process has too many open files" in output
