@@ -120,7 +120,9 @@ impl BoundAccelerator {
     ) -> PyResult<Bound<'py, PyAny>> {
         forced_unwind::park_instead();
         let py = positional.py();
-        let (accelerator, logger) = (self.accelerator.get(), self.logger.bind(py));
+        let accelerator = self.accelerator.get();
+        let logger = self.logger.bind(py);
+
         if accelerator.log_directly(logger, positional, keywords)? {
             return Ok(py.None().into_bound(py));
         }
@@ -181,24 +183,27 @@ impl Accelerator {
         let Some(given) = Arguments::parse(&level, &message, &arguments, keywords) else {
             return Ok(false);
         };
+
         let Ok(mut logger) = Object::of(logger.clone()) else { return Ok(false) };
         self.bypass.examine(&mut logger);
         let Ok(readers) = self.readers(&logger, given.level) else { return Ok(false) };
         let Ok(logger_name) = &logger.get(intern!(py, "name")) else { return Ok(false) };
+
+        let needs_outer_frame = readers.needs_location && given.has_stacklevel;
         // `emit` hides named arguments.
-        if readers.needs_location && given.has_stacklevel
-            || readers.redacts && self.may_be_named(given.arguments)
-        {
+        if needs_outer_frame || readers.redacts && self.may_be_named(given.arguments) {
             return Ok(false);
         }
         let mut formats = readers.handlers.iter().filter_map(|(_, style)| style.format());
         if !formats.all(|format| format.has_extras(given.extra.as_ref())) {
             return Ok(false);
         }
+
         let Some(moment) = self.bypass.now(py)? else { return Ok(false) };
-        let location = match readers.needs_location {
-            true => Some(Location::of(&self.bypass.caller(py, 1, None)?)?),
-            false => None,
+        let location = if readers.needs_location {
+            Some(Location::of(&self.bypass.caller(py, 1, None)?)?)
+        } else {
+            None
         };
         let call = Call {
             level: given.level,
@@ -209,6 +214,7 @@ impl Accelerator {
             moment,
             is_disabled: false,
         };
+
         for (handler, style) in &readers.handlers {
             let output = Output::of(handler)?;
             let sent = calls::send(&call, &output, style.format(), || self.format(&given));
@@ -230,6 +236,7 @@ impl Accelerator {
         let handlers = self.bypass.readers(logger, level)?;
         self.bypass.check_dispatch(logger)?;
         self.bypass.check_making(logger)?;
+
         let mut readers = Readers { handlers: Vec::new(), needs_location: false, redacts: false };
         for reader in handlers {
             let style = match reader.style(Scrutiny::Bytes)? {
@@ -242,6 +249,7 @@ impl Accelerator {
                 }
                 readers.needs_location |= format.shows_location();
             }
+
             let handler = reader.handler;
             let output = Output::of(&handler).map_err(|_| Obstacle::Unusual)?;
             if output.client().is_closed() {
@@ -251,6 +259,7 @@ impl Accelerator {
             readers.redacts |= output.options().redacted.is_some();
             readers.handlers.push((handler, style));
         }
+
         if readers.needs_location {
             self.bypass.check_find_caller(logger)?;
         }
@@ -289,6 +298,7 @@ impl Accelerator {
         if let Some(text) = percent::format(call.message, call.arguments) {
             return Ok(Content::Utf8(text));
         }
+
         let template = call.message.str()?;
         let first = call.arguments.get_borrowed_item(0)?;
         let is_named = self.may_be_named(call.arguments) && first.is_truthy()?;
@@ -330,6 +340,7 @@ impl<'a, 'py> Arguments<'a, 'py> {
         let arguments = arguments.cast_exact().ok()?;
         let mut call = Self { level, message, arguments, extra: None, has_stacklevel: false };
         let Some(keywords) = keywords else { return Some(call) };
+
         for (name, value) in keywords {
             match name.cast::<PyString>().ok()?.to_str().ok()? {
                 "extra" | "exc_info" if value.is_none() => {}

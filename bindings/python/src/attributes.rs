@@ -45,7 +45,10 @@ impl<'a> Attributes<'a> {
     #[inline]
     pub(crate) fn put_keywords(&mut self, keywords: &Bound<'_, PyDict>) -> PyResult<()> {
         let py = keywords.py();
-        let (mut extra, mut exc_info, mut stack_info, mut stacklevel) = (None, None, false, None);
+        let mut extra = None;
+        let mut exc_info = None;
+        let mut stack_info = false;
+        let mut stacklevel = None;
         for (name, value) in keywords {
             match self.defects.text(&name)?.bytes() {
                 b"extra" if value.is_instance_of::<PyDict>() => extra = Some(value),
@@ -57,9 +60,11 @@ impl<'a> Attributes<'a> {
                 name => self.put(name, &value)?,
             }
         }
+
         if let Some(extra) = extra {
             self.extend(extra.cast()?)?;
         }
+
         let exceptions = || statics::import(py, "logdrive._exceptions");
         if let Some(argument) = exc_info {
             match exceptions().and_then(|it| it.call_method1("of_argument", (argument,))) {
@@ -93,7 +98,10 @@ impl<'a> Attributes<'a> {
 
     /// Adds all entries. Iterates over a copy, because another thread may resize the dictionary.
     pub(crate) fn extend(&mut self, entries: &Bound<'_, PyDict>) -> PyResult<()> {
-        entries.copy()?.into_iter().try_for_each(|(name, value)| self.put_entry(&name, &value))
+        for (name, value) in entries.copy()? {
+            self.put_entry(&name, &value)?;
+        }
+        Ok(())
     }
 
     /// Adds an attribute whose name may be any object.
@@ -118,6 +126,7 @@ impl<'a> Attributes<'a> {
         if !self.sends_types {
             return values::push_untyped(self.fields, self.defects, name, value);
         }
+
         self.has_trace |= matches!(name, b"trace_id" | b"traceId" | b"trace.id" | b"otelTraceID");
         // OpenTelemetry's `LoggingInstrumentor` sets "0" outside a span.
         if matches!(name, b"otelTraceID" | b"otelSpanID")
@@ -136,11 +145,14 @@ impl<'a> Attributes<'a> {
     /// Adds `trace_id` and `span_id` from `ids`, a `TRACE-SPAN` string from [`crate::trace`]. Does
     /// nothing if the application has already supplied a trace ID.
     pub(crate) fn put_span(&mut self, ids: &Bound<'_, PyAny>) {
-        if let Some(ids) = Text::of(ids).ok().filter(|_| !self.has_trace) {
-            let ids = ids.bytes().split(|byte| *byte == b'-');
-            for (name, id) in ["trace_id", "span_id"].into_iter().zip(ids) {
-                self.fields.push(name, Value::String(id));
-            }
+        if self.has_trace {
+            return;
+        }
+
+        let Ok(ids) = Text::of(ids) else { return };
+        let ids = ids.bytes().split(|byte| *byte == b'-');
+        for (name, id) in ["trace_id", "span_id"].into_iter().zip(ids) {
+            self.fields.push(name, Value::String(id));
         }
     }
 
@@ -153,11 +165,13 @@ impl<'a> Attributes<'a> {
         let name = String::from_utf8_lossy(name);
         let end = backport::floor_char_boundary(&name, NAME_BYTES_MAX - prefix.len());
         let name = [prefix, &name[..end]].concat();
+
         let start: String = name.chars().take(NAME_SHOWN_CHARS).collect();
         self.defects.name.get_or_insert(Box::new(PyValueError::new_err(format!(
             "an attribute name starts with the reserved \"logdrive.\" or exceeds \
              {NAME_BYTES_MAX} bytes; it was renamed to {start:?}"
         ))));
+
         self.put(name.as_bytes(), value)
     }
 }

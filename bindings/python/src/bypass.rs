@@ -113,11 +113,12 @@ impl Bypass {
         let of_handler =
             [intern!(py, "handle"), intern!(py, "filter"), intern!(py, "emit"), format];
         let has_queue = handler.get(intern!(py, "queue")).is_ok();
-        if !self.are_harmless(handler, &of_handler)
-            || has_queue && !self.are_harmless(handler, &[intern!(py, "prepare")])
-        {
+        let is_handler_harmless = self.are_harmless(handler, &of_handler)
+            && (!has_queue || self.are_harmless(handler, &[intern!(py, "prepare")]));
+        if !is_handler_harmless {
             return Some(false);
         }
+
         let formatter = handler.get(intern!(py, "formatter")).ok()?;
         if formatter.is_none() {
             return Some(true);
@@ -129,18 +130,21 @@ impl Bypass {
     /// Returns whether these methods of `owner` are functions of the harmless modules.
     #[inline]
     fn are_harmless<'py>(&self, owner: &Object<'py>, names: &[&Bound<'py, PyString>]) -> bool {
-        let (py, class) = (owner.py(), owner.object.get_type());
+        let py = owner.py();
+        let class = owner.object.get_type();
         let is_harmless = |name: &Bound<'py, PyString>| {
             let method = class.getattr(name)?;
             if owner.attributes.contains(name)? || !method.get_type().is(&self.function_class) {
                 return Ok(false);
             }
+
             let globals = method.getattr(intern!(py, "__globals__"))?;
             if globals.is(&self.logging_globals) {
                 return Ok(true);
             }
             self.harmless_modules.bind(py).contains(globals.get_item(intern!(py, "__name__"))?)
         };
+
         names.iter().all(|name| is_harmless(name).unwrap_or(false))
     }
 
@@ -152,6 +156,7 @@ impl Bypass {
         if logger.has_filters() {
             return Err(Obstacle::LoggerFilter);
         }
+
         let init = &self.record_init;
         if !init.is_in_place(py) || !init.owner_lacks(intern!(py, "__setattr__")) {
             return Err(Obstacle::RecordClass);
@@ -204,6 +209,7 @@ impl Bypass {
                     return Ok(frame);
                 }
             }
+
             let outer = frame.getattr(intern!(py, "f_back"))?;
             if outer.is_none() {
                 return Ok(frame);
@@ -217,22 +223,23 @@ impl Bypass {
     #[inline]
     pub(crate) fn now(&self, py: Python<'_>) -> PyResult<Option<Moment>> {
         let Some(time) = self.global(intern!(py, "time")) else { return Ok(None) };
-        let name = match self.has_nanosecond_clock {
-            true => intern!(py, "time_ns"),
-            false => intern!(py, "time"),
-        };
+        let name =
+            if self.has_nanosecond_clock { intern!(py, "time_ns") } else { intern!(py, "time") };
         let Ok(clock) = time.getattr(name)?.cast_into::<PyCFunction>() else { return Ok(None) };
+
         if self.has_nanosecond_clock {
             let nanos = clock.call0()?;
             return Ok(number(&nanos).ok().and_then(|it| it.try_into().ok()).map(Moment::of_nanos));
         }
+
         let seconds = clock.call0()?;
         let seconds = seconds.cast_exact::<PyFloat>().ok().map(|it| it.value());
-        Ok(seconds.filter(|it| *it >= 0.0 && it.is_finite()).map(|seconds| {
-            let exact = seconds.fract() * 1000.0;
-            let milliseconds = if self.has_whole_milliseconds { exact.trunc() } else { exact };
-            Moment { seconds, milliseconds }
-        }))
+        let Some(seconds) = seconds.filter(|it| *it >= 0.0 && it.is_finite()) else {
+            return Ok(None);
+        };
+        let exact = seconds.fract() * 1000.0;
+        let milliseconds = if self.has_whole_milliseconds { exact.trunc() } else { exact };
+        Ok(Some(Moment { seconds, milliseconds }))
     }
 }
 
@@ -254,6 +261,7 @@ pub(crate) fn visit_handlers<'py>(
                 visit(handler)?;
             }
         }
+
         let parent = logger.get(intern!(py, "parent"))?;
         if parent.is_none() || !flag(logger, intern!(py, "propagate"))? {
             return Ok(());

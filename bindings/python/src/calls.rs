@@ -18,14 +18,16 @@ pub(crate) fn needs_location(output: &Output<'_, '_>, wanted: Wanted, level: i64
     let core = &output.client().core;
     let api = AdapterApi::of(core);
     let severity = severity_from_number(level);
+
     // The rate limit applies to all severities. Levels need a location only for a source file.
     let depends_on_file = || {
         api.needs_origin(Severity::Fatal)
             || wanted.paths < Wanted::OFF
             || api.levels().directives().lowest_of_paths().is_some()
     };
-    output.sends_location()
-        || core.is_enabled(severity) && api.needs_origin(severity) && depends_on_file()
+    let is_routed_by_origin = || core.is_enabled(severity) && api.needs_origin(severity);
+
+    output.sends_location() || is_routed_by_origin() && depends_on_file()
 }
 
 /// Logs `call` with the result of `message`, in the handler's `format` if it has one.
@@ -41,6 +43,7 @@ pub(crate) fn send<'py>(
     let source = Source::Call { location, extra, is_disabled };
     let time = records::nanos(call.moment.seconds);
     let line = format.map(|format| (format, Event::Call(call)));
+
     output.send(call.level, time, source, line, |options, attributes| {
         if !call.logger_name.is_none() {
             attributes.put(b"logger", call.logger_name)?;
@@ -51,10 +54,14 @@ pub(crate) fn send<'py>(
             attributes.put(b"code.line.number", &line)?;
             attributes.put(b"code.function.name", &location.function)?;
         }
+
         if format.is_some() && options.writes_only_lines {
-            extra.map_or(Ok(()), |extra| extras::put_secrets(extra, options, attributes))?;
+            if let Some(extra) = extra {
+                extras::put_secrets(extra, options, attributes)?;
+            }
             return message();
         }
+
         for (name, value) in extra.into_iter().flatten() {
             extras::put_extra(&name, &value, attributes)?;
         }

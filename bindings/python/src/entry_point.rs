@@ -23,12 +23,14 @@ fn find(py: Python<'_>) -> PyResult<PathBuf> {
             return Ok(file);
         }
     }
+
     let arguments = sys.getattr("argv")?;
     let first: PathBuf = arguments.get_item(0)?.extract()?;
     let option = first.to_str().unwrap_or_default();
     if option != "-c" && option != "-m" {
         return Ok(first);
     }
+
     // The code or the module's name is the original argument before those that `argv` still has.
     let original = sys.getattr("orig_argv")?;
     let value: String =

@@ -11,7 +11,14 @@ use crate::statics::{self, intern};
 use crate::text::Text;
 use crate::{origin, values};
 
-static STANDARD: OnceBox<(usize, Py<PyFrozenSet>)> = OnceBox::new();
+static STANDARD: OnceBox<StandardFields> = OnceBox::new();
+
+/// The fields of a `LogRecord` that are not extras.
+struct StandardFields {
+    /// How many a new record has. `names` also has those that are added later.
+    count: usize,
+    names: Py<PyFrozenSet>,
+}
 
 pub(crate) fn fields_of<'py>(record: &Bound<'py, PyAny>) -> PyResult<Bound<'py, PyDict>> {
     Ok(record.getattr(intern!(record.py(), "__dict__"))?.cast_into()?)
@@ -24,10 +31,12 @@ pub(crate) fn put_extras(
     attributes: &mut Attributes<'_>,
 ) -> PyResult<()> {
     let py = fields.py();
-    let (count, standard) = statics::get_or_create(&STANDARD, || find_standard_fields(py))?;
+    let StandardFields { count, names: standard } =
+        statics::get_or_create(&STANDARD, || find_standard_fields(py))?;
     if fields.len() <= *count {
         return Ok(());
     }
+
     let standard = standard.bind(py);
     // Another thread may be formatting the same record, which adds fields.
     for (name, value) in fields.copy()? {
@@ -45,10 +54,12 @@ pub(crate) fn put_secrets_of_record(
     attributes: &mut Attributes<'_>,
 ) -> PyResult<()> {
     let py = fields.py();
-    let (count, standard) = statics::get_or_create(&STANDARD, || find_standard_fields(py))?;
+    let StandardFields { count, names: standard } =
+        statics::get_or_create(&STANDARD, || find_standard_fields(py))?;
     if fields.len() <= *count {
         return Ok(());
     }
+
     let extras = fields.copy()?;
     for name in standard.bind(py) {
         if extras.contains(&name)? {
@@ -76,6 +87,7 @@ pub(crate) fn put_secrets(
         }
         PyResult::Ok(())
     };
+
     put(entries, attributes)?;
     // See `put_extra`.
     match entries.get_item(intern!(py, "extra"))?.map(Bound::cast_into::<PyDict>) {
@@ -107,15 +119,16 @@ pub(crate) fn put_extra(
 /// Returns the names of the fields of a `LogRecord` that are not extras.
 #[inline]
 pub(crate) fn standard_fields(py: Python<'_>) -> PyResult<&Bound<'_, PyFrozenSet>> {
-    let (_, names) = statics::get_or_create(&STANDARD, || find_standard_fields(py))?;
-    Ok(names.bind(py))
+    let standard = statics::get_or_create(&STANDARD, || find_standard_fields(py))?;
+    Ok(standard.names.bind(py))
 }
 
-fn find_standard_fields(py: Python<'_>) -> PyResult<(usize, Py<PyFrozenSet>)> {
+fn find_standard_fields(py: Python<'_>) -> PyResult<StandardFields> {
     // A new record would read a clock that the application may have patched.
     let blank = statics::import(py, "logdrive._formatting")?.getattr("BLANK_RECORD")?;
     let blank = fields_of(&blank)?.copy()?;
     let count = blank.len();
+
     // Added by formatters, newer Python versions, structlog and uvicorn.
     for added in ["message", "asctime", "taskName", "_logger", "_name", "color_message"] {
         blank.set_item(added, py.None())?;
@@ -123,5 +136,5 @@ fn find_standard_fields(py: Python<'_>) -> PyResult<(usize, Py<PyFrozenSet>)> {
     // A filter may replace this method on a single record.
     blank.set_item("getMessage", py.None())?;
     blank.set_item(origin::OWN_LEVEL_FIELD, py.None())?;
-    Ok((count, PyFrozenSet::new(py, blank.keys())?.unbind()))
+    Ok(StandardFields { count, names: PyFrozenSet::new(py, blank.keys())?.unbind() })
 }

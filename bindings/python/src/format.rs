@@ -10,7 +10,7 @@ use logdrive_core::internals::client::AdapterApi;
 use logdrive_core::internals::client::levels::Route;
 use logdrive_core::internals::record::composed::{Attribute, Composed, Padding, Part, Width};
 use logdrive_core::internals::record::site::{Kind, Raw, SiteId, VALUES_MAX};
-use logdrive_core::internals::record::value::{FieldsBuf, Value};
+use logdrive_core::internals::record::value::{Fields, FieldsBuf, Value};
 use logdrive_core::internals::record::{Structured, Tag, push_line};
 use pyo3::IntoPyObjectExt;
 use pyo3::exceptions::PyValueError;
@@ -42,7 +42,13 @@ pub(crate) struct Format {
     /// The descriptor whose values are the fields, and then the attribute `logger`.
     descriptor: Option<SiteId>,
     /// The latest result of `format_second`. The lock is held only briefly and with the GIL.
-    second: Mutex<Option<(i64, Vec<Vec<u8>>)>>,
+    second: Mutex<Option<FormattedSecond>>,
+}
+
+struct FormattedSecond {
+    second: i64,
+    /// The texts before and after the milliseconds, or the one text.
+    texts: Vec<Vec<u8>>,
 }
 
 /// The native form of `logdrive._translation.Field`.
@@ -116,6 +122,7 @@ impl Format {
         if format.obstacle.is_some() {
             return Ok(format);
         }
+
         format.texts = translation.getattr("texts")?.extract()?;
         for field in translation.getattr("fields")?.try_iter()? {
             format.fields.push(Field::new(&field?)?);
@@ -137,6 +144,7 @@ impl Format {
                 message.push(Part::Value(u8::try_from(index).ok()?, field.width));
             }
         }
+
         let logger = [Part::Value(u8::try_from(self.fields.len()).ok()?, Width::ANY)];
         let composed = Composed {
             kinds: &vec![Kind::Text; self.fields.len() + 1],
@@ -204,12 +212,15 @@ impl Format {
                 }
                 _ => Some(field.value(py, event)?),
             };
+
             if let Some(value) = value
                 && !field.push(&mut line.texts, &value)
             {
                 let converted = field.convert.bind(py).call1((value,))?;
                 line.texts.extend_from_slice(Text::of(&converted)?.bytes());
-                line.fitted |= u64::from(field.width != Width::ANY) << index;
+                if field.width != Width::ANY {
+                    line.fitted |= 1 << index;
+                }
             }
             line.ends[index] = line.texts.len();
         }
@@ -230,6 +241,7 @@ impl Format {
             Content::Object(object) => record.set_item(intern!(py, "message"), object)?,
             Content::Utf8(bytes) => record.set_item(intern!(py, "message"), text(bytes)?)?,
         }
+
         if self.format_second.is_some() {
             let mut time = Vec::with_capacity(VALUES_BYTES);
             self.push_time(py, &mut time, Event::Record(record))?;
@@ -255,18 +267,20 @@ impl Format {
                 out.extend_from_slice(text);
             }
         };
+
         let cache = || self.second.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some((_, texts)) = cache().as_ref().filter(|(known, _)| *known == second) {
-            push(out, texts);
+        if let Some(known) = cache().as_ref().filter(|known| known.second == second) {
+            push(out, &known.texts);
             return Ok(());
         }
+
         let format_second = self.format_second.as_ref().ok_or_else(missing)?;
         let mut texts = Vec::new();
         for text in format_second.bind(py).call1((second,))?.try_iter()? {
             texts.push(Text::of(&text?)?.bytes().to_vec());
         }
         push(out, &texts);
-        *cache() = Some((second, texts));
+        *cache() = Some(FormattedSecond { second, texts });
         Ok(())
     }
 }
@@ -281,6 +295,13 @@ fn moment_of(record: &Bound<'_, PyDict>) -> Option<Moment> {
     };
     let seconds = number(intern!(py, "created"), FLOAT_MAX)?;
     Some(Moment { seconds, milliseconds: number(intern!(py, "msecs"), 1000.0)? })
+}
+
+/// Returns the attribute `logger`, if there is no other.
+#[inline]
+fn sole_logger_name(mut attributes: Fields<'_>) -> Option<&[u8]> {
+    let (b"logger", Value::String(name)) = attributes.next()? else { return None };
+    attributes.next().is_none().then_some(name)
 }
 
 #[cold]
@@ -309,6 +330,7 @@ impl Field {
             "extra" => FieldSource::Extra,
             _ => FieldSource::Record,
         };
+
         let min = field.getattr("width_min")?.extract()?;
         let max = field.getattr("width_max")?.extract()?;
         Ok(Self {
@@ -337,10 +359,12 @@ impl Field {
             let value = values.map(|it| it.get_item(&self.name)).transpose()?.flatten();
             value.or_else(|| Some(self.default.as_ref()?.bind(py).clone())).ok_or_else(missing)
         };
+
         let call = match event {
             Event::Record(fields) => return named(Some(fields)),
             Event::Call(call) => call,
         };
+
         let location = || call.location.ok_or_else(missing);
         let given = match self.source {
             FieldSource::Created => call.moment.seconds.into_bound_py_any(py)?,
@@ -355,6 +379,7 @@ impl Field {
                 return named(call.extra);
             }
         };
+
         match &self.compute {
             Some(compute) => compute.bind(py).call1((given,)),
             None => Ok(given),
@@ -389,6 +414,7 @@ impl Field {
             Some(Value::Double(number @ 0.0..FLOAT_MAX)) if takes_float => number as i64,
             _ => return false,
         };
+
         let mut digits = itoa::Buffer::new();
         out.extend_from_slice(digits.format(number).as_bytes());
         true
@@ -406,11 +432,11 @@ impl Line<'_> {
         tag: Tag,
     ) -> Result<(), Code> {
         let keeps_message = self.format.keeps_message && !api.options().writes_only_lines;
-        let mut attributes = record.fields;
-        if let (Some(id), Some(time), 0, false) =
-            (self.format.descriptor, record.time, self.fitted, keeps_message)
-            && let (Some((b"logger", Value::String(logger))), None) =
-                (attributes.next(), attributes.next())
+        let batcher_can_compose = self.fitted == 0 && !keeps_message;
+        if batcher_can_compose
+            && let Some(id) = self.format.descriptor
+            && let Some(time) = record.time
+            && let Some(logger) = sole_logger_name(record.fields)
         {
             let mut values = [Raw::Bytes(logger); VALUES_MAX];
             let count = self.format.fields.len();
@@ -419,10 +445,12 @@ impl Line<'_> {
             }
             return api.write_composed(route, id, &values[..=count], None, time, tag);
         }
+
         let mut line = self.put_together();
         let length = line.len();
         line.extend_from_slice(self.format.end.as_deref().unwrap_or_default().as_bytes());
         let text = if keeps_message { record.text } else { &line[..length] };
+
         let mut fields = FieldsBuf::unbounded();
         fields.extend(record.fields);
         if self.format.end.is_some() {
@@ -443,7 +471,8 @@ impl Line<'_> {
         for (index, text) in self.format.texts.iter().enumerate() {
             line.extend_from_slice(text.as_bytes());
             if let Some(field) = self.format.fields.get(index) {
-                let width = if self.fitted >> index & 1 == 0 { field.width } else { Width::ANY };
+                let is_fitted = self.fitted & (1 << index) != 0;
+                let width = if is_fitted { Width::ANY } else { field.width };
                 width.append(&mut line, self.text(index));
             }
         }

@@ -74,16 +74,19 @@ impl Handle {
     pub(crate) fn open(mut config: Config, sharing_key: Option<u64>) -> Result<Arc<Self>, Error> {
         let settings = config.settings()?;
         let notices = Notices::subscribe(&mut config, settings.client.warnings);
+
         let is_eager = settings.client.control == Control::Eager;
         let start = if is_eager { Start::Now } else { Start::Lazy };
         let mut shared_handle = None;
         let core = match sharing_key {
             Some(key) => {
                 config.set_sharing_key(key);
-                shared_handle.insert(Client::lease(&config, start, None)?).client().clone()
+                let lease = Client::lease(&config, start, None)?;
+                shared_handle.insert(lease).client().clone()
             }
             None => Client::start_as(&config, start)?,
         };
+
         Ok(Arc::new(Self {
             core,
             shared_handle: Mutex::new(shared_handle),
@@ -162,6 +165,7 @@ impl Handle {
         if self.is_closed.swap(true, Ordering::Relaxed) {
             return Ok(self.is_fully_delivered());
         }
+
         let shared_handle = self.take_shared_handle();
         self.wait(py, |go_on| {
             let is_fully_delivered = close(shared_handle, go_on);
@@ -200,7 +204,9 @@ impl Handle {
         py: Python<'_>,
         written: Result<bool, Code>,
     ) -> PyResult<bool> {
-        written.map(drop).or_else(|reason| self.notices.refused(py, reason))?;
+        if let Err(reason) = written {
+            self.notices.refused(py, reason)?;
+        }
         self.poll_warnings(py)?;
         Ok(written == Ok(true))
     }
@@ -242,13 +248,17 @@ impl Drop for Handle {
         if self.is_closed() {
             return;
         }
+
         // A handle is dropped with the last of its Python objects, so the thread is attached.
         Python::attach(|py| {
             let shared_handle = self.take_shared_handle();
             py.detach(|| match shared_handle {
-                Some(shared_handle) => _ = shared_handle.release(|| true),
+                Some(shared_handle) => {
+                    let _is_delivered = shared_handle.release(|| true);
+                }
                 None => self.core.clone().close_as_garbage(),
             });
+
             // The exit handler prints later warnings, when `warnings` may be unusable.
             if !Client::is_exiting() {
                 // The client may be deallocated while an exception propagates.

@@ -114,13 +114,16 @@ impl Hook {
         forced_unwind::park_instead();
         let py = positional.py();
         let mut arguments = Vec::from_iter(positional);
-        if arguments.len() == 1 + usize::from(self.level.is_none()) {
+        let count_before_message = if self.level.is_some() { 1 } else { 2 };
+        if arguments.len() == count_before_message {
             // structlog passes the message by name.
             arguments.extend(keywords.and_then(|it| it.get_item(intern!(py, "msg")).ok()?));
         }
+
         let Some(call) = self.as_disabled(&arguments, keywords)? else {
             return self.original.bind(py).call(positional, keywords);
         };
+
         let outcome = match self.capture.capture(&call) {
             Ok(()) | Err(Failure::Obstacle(Obstacle::Disabled)) => Ok(()),
             Err(Failure::Obstacle(obstacle)) => self.capture.note(&call.logger, &obstacle),
@@ -168,10 +171,12 @@ impl Hook {
             }
             _ => return Ok(None),
         };
+
         let Ok((adapters, logger)) = self.capture.unwrapped(target) else { return Ok(None) };
         if let Err(obstacle) = self.capture.check_level_test(&adapters, &logger) {
             return self.capture.note(&logger, &obstacle).map(|()| None);
         }
+
         if arguments.is_empty() || is_enabled(&logger, level)? {
             return Ok(None);
         }
@@ -228,14 +233,17 @@ impl Capture {
     /// Passes `call` to the handlers that want it.
     #[inline]
     fn capture<'py>(&self, call: &Disabled<'_, 'py>) -> Result<(), Failure<'py>> {
-        let (py, logger) = (call.target.py(), &call.logger);
+        let py = call.target.py();
+        let logger = &call.logger;
         if !self.pending.bind(py).is_empty() {
             self.pending.bind(py).call_method0(intern!(py, "pop"))?.call0()?;
         }
-        let (handlers, earlier) = wanting_handlers(call)?;
+
+        let Wanting { handlers, earlier } = wanting_handlers(call)?;
         if handlers.is_empty() || self.is_disabled_globally(call)? {
             return Ok(());
         }
+
         let (ruled, mut recording) = self.split_by_rule(call, handlers)?;
         recording.retain(|it| call.level >= it.handler.get().wanted().recorder);
         let name =
@@ -246,11 +254,13 @@ impl Capture {
         if ruled.is_empty() && recording.is_empty() {
             return Ok(());
         }
+
         self.bypass.check_dispatch(logger)?;
         self.bypass.check_log_method(logger)?;
         for handler in earlier {
             self.bypass.check_earlier(handler)?;
         }
+
         if !ruled.is_empty() {
             let arguments = PyTuple::new(py, call.arguments)?;
             let caller = self.caller(call)?;
@@ -271,6 +281,7 @@ impl Capture {
             if logger.object.is(&self.root) {
                 return Ok(false);
             }
+
             let mut level = logger.get(intern!(py, "level"))?;
             if !level.is_exact_instance_of::<PyInt>() {
                 // A temporary level has the application's.
@@ -281,6 +292,7 @@ impl Capture {
             if level != 0 {
                 return Ok(level > INFO);
             }
+
             let parent = logger.get(intern!(py, "parent"))?;
             if parent.is_none() || parent.is(&self.root) {
                 return Ok(false);
@@ -313,6 +325,7 @@ impl Capture {
         if handlers.iter().all(|it| call.level < it.handler.get().wanted().paths) {
             return Ok((Vec::new(), handlers));
         }
+
         let location = Location::of(&self.caller(call)?)?;
         let name = call.logger.get(intern!(call.target.py(), "name"))?;
         let logger = name.cast::<PyString>().map_or(&[][..], origin::bytes);
@@ -348,6 +361,7 @@ impl Capture {
         for adapter in &call.adapters {
             self.of_adapter.check(adapter).map_err(Obstacle::AdapterMethod)?;
         }
+
         let (message, extra) = call.message_and_extra()?;
         let arguments = &call.arguments[1..];
         let is_template = !arguments.is_empty() && message.is_exact_instance_of::<PyString>();
@@ -357,6 +371,7 @@ impl Capture {
             let output = Output::of(handler)?;
             let api = AdapterApi::of(&output.client().core);
             let text = stand_ins::message(&message, arguments, api.options().redacted.as_ref())?;
+
             let format = style.format();
             let needs_record = matches!(style, Style::Emit(_))
                 || format.is_some_and(|format| format.field_of_records(py).is_some())
@@ -371,14 +386,13 @@ impl Capture {
                 self.record_formatted.bind(py).call1(arguments)?;
                 continue;
             }
+
             // Only a rule that turns a file off keeps a call from the recorder.
             let needs_location = api.needs_origin(Severity::Fatal)
                 || output.sends_location()
                 || format.is_some_and(Format::shows_location);
-            let location = match needs_location {
-                true => Some(Location::of(&self.caller(call)?)?),
-                false => None,
-            };
+            let location =
+                if needs_location { Some(Location::of(&self.caller(call)?)?) } else { None };
             let recorded = Call {
                 level: call.level,
                 logger_name,
@@ -408,12 +422,16 @@ fn is_enabled(logger: &Object<'_>, level: i64) -> PyResult<bool> {
 
 type Handlers<'py> = Vec<Reader<'py>>;
 
-/// Returns logdrive's handlers that want disabled calls of this level, and the other handlers that
-/// come before one of them.
+/// The handlers that matter for a disabled call.
+struct Wanting<'py> {
+    /// Those of logdrive that want disabled calls of its level.
+    handlers: Handlers<'py>,
+    /// The other handlers that come before one of those.
+    earlier: Vec<Object<'py>>,
+}
+
 #[inline]
-fn wanting_handlers<'py>(
-    call: &Disabled<'_, 'py>,
-) -> Result<(Handlers<'py>, Vec<Object<'py>>), Obstacle<'py>> {
+fn wanting_handlers<'py>(call: &Disabled<'_, 'py>) -> Result<Wanting<'py>, Obstacle<'py>> {
     let mut wanting = Vec::with_capacity(1);
     let mut others = Vec::new();
     let mut earlier_count = 0;
@@ -427,8 +445,9 @@ fn wanting_handlers<'py>(
         }
         Ok(())
     })?;
+
     others.truncate(earlier_count);
-    Ok((wanting, others))
+    Ok(Wanting { handlers: wanting, earlier: others })
 }
 
 impl<'py> Disabled<'_, 'py> {
@@ -445,6 +464,7 @@ impl<'py> Disabled<'_, 'py> {
         if self.keywords.is_none() && self.adapters.is_empty() {
             return Ok((message, None));
         }
+
         let extra = PyDict::new(py);
         let mut given = self.keyword(intern!(py, "extra"));
         if let Some(event) = structlog_event(&message, given.as_ref()) {
@@ -455,6 +475,7 @@ impl<'py> Disabled<'_, 'py> {
                 message = text;
             }
         }
+
         for adapter in &self.adapters {
             let is_true = |flag: Bound<'py, PyAny>| bypass::number(&flag).is_ok_and(|it| it != 0);
             if !adapter.get(intern!(py, "merge_extra")).is_ok_and(is_true) {
@@ -465,6 +486,7 @@ impl<'py> Disabled<'_, 'py> {
                 stand_ins::put_extra(&extra, &own)?;
             }
         }
+
         if let Some(given) = given {
             stand_ins::put_extra(&extra, &given)?;
         }

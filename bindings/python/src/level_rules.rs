@@ -60,6 +60,7 @@ impl Rules {
             is_changed,
             ..Logger::default()
         };
+
         let structure = Structure::Tree { rules: &self.0, may_raise, is_new };
         let framework = Framework { scale: SCALE, off: OFF, structure };
         let decision = level_rules::decide(&framework, &logger);

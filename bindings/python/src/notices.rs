@@ -35,8 +35,11 @@ pub(crate) struct Notices {
 impl Notices {
     /// Subscribes to the warnings of the client that `config` will start.
     pub(crate) fn subscribe(config: &mut Config, is_enabled: bool) -> Self {
-        // Relaxed, both: a hint; the warnings themselves are behind a lock.
-        config.poll_warnings(|| _ = NOTIFICATIONS.fetch_add(1, Ordering::Relaxed));
+        // Relaxed: a hint; the warnings themselves are behind a lock.
+        config.poll_warnings(|| {
+            NOTIFICATIONS.fetch_add(1, Ordering::Relaxed);
+        });
+        // Relaxed: as above.
         Self { is_enabled, seen: NOTIFICATIONS.load(Ordering::Relaxed).into(), ..Self::default() }
     }
 
@@ -77,6 +80,7 @@ impl Notices {
         let warnings = if is_postponed { Vec::new() } else { client.take_warnings() };
         // Relaxed: see `subscribe`. The core notifies again every second while any are pending.
         self.seen.store(NOTIFICATIONS.load(Ordering::Relaxed), Ordering::Relaxed);
+
         for warning in warnings {
             // Without a callback, the log call or the handler has reported the first refusal.
             let is_reported = warning.kind == WarningKind::Refused
@@ -97,8 +101,10 @@ impl Notices {
         if !self.is_enabled {
             return Ok(());
         }
+
         let is_running = !matches!(reason, Code::Closed | Code::Starting);
-        if self.is_first(reason) && !(is_running && self.callback(py).is_some()) {
+        let client_warns = || is_running && self.callback(py).is_some();
+        if self.is_first(reason) && !client_warns() {
             let message = format!("refused a record: {reason} (stats() counts all of them)");
             self.warn(py, &message, WarningKind::Refused.name(), 1)?;
         }
@@ -136,6 +142,7 @@ impl Notices {
         if self.would_block(py)? {
             return Ok(());
         }
+
         let issue = || {
             let class = statics::import(py, "logdrive._types")?.getattr("DeliveryWarning")?;
             let warning = class.call1((format!("logdrive: {message}"), kind, count))?;
@@ -146,6 +153,7 @@ impl Notices {
                 }
             }
         };
+
         match issue() {
             Err(raised) if raised.is_instance_of::<PyException>(py) => {
                 raised.write_unraisable(py, None);

@@ -66,6 +66,7 @@ impl<'a, 'py> Source<'a, 'py> {
     /// it out, and otherwise the arguments for `AdapterApi::write_message`.
     ///
     /// The attribute `logger` comes before the source's own logger name.
+    // Most direct calls skip it, so it stays out of the inlined `Logger::write`.
     #[inline(never)]
     pub(crate) fn route(
         self,
@@ -83,10 +84,12 @@ impl<'a, 'py> Source<'a, 'py> {
             Self::Direct(_) => (None, false),
             Self::Call { location, is_disabled, .. } => (location, is_disabled),
         };
+
         let file = location.map_or(&[][..], |it| bytes(&it.file));
         let origin = Origin { logger: logger.unwrap_or_default(), module: b"", file };
         let line = location.map_or(0, |it| it.line);
         let call = Call { origin, line, ..Call::default() };
+
         let route = match self {
             _ if is_disabled => api.route_to_recorder(severity, origin)?,
             Self::Direct(_) => api.route(severity, call)?,
@@ -106,11 +109,13 @@ fn route_record(
     let py = fields.py();
     let text = |name| fields.get_item(name).ok()??.cast_into::<PyString>().ok();
     let number = |name| fields.get_item(name).ok()??.extract::<u32>().ok();
-    let name = logger.is_none().then(|| text(intern!(py, "name"))).flatten();
+
+    let name = if logger.is_none() { text(intern!(py, "name")) } else { None };
     let file = text(intern!(py, "pathname"));
     let logger = logger.or(name.as_ref().map(bytes)).unwrap_or_default();
     let origin = Origin { logger, module: b"", file: file.as_ref().map_or(&[], bytes) };
     let line = number(intern!(py, "lineno")).unwrap_or(0);
+
     let own_level = number(intern!(py, OWN_LEVEL_FIELD));
     let route = match own_level {
         Some(DISABLED) => api.route_to_recorder(severity, origin)?,

@@ -48,6 +48,7 @@ fn first_piece(template: &[u8]) -> Option<(Piece<'_>, usize)> {
         };
         template[start..].iter().position(is_last).map_or(template.len(), |at| start + at + 1)
     };
+
     Some(match template {
         [] => return None,
         [b'%', b'%', ..] => (Piece::Text(b"%"), 2),
@@ -118,6 +119,7 @@ fn push_fixed(out: &mut Vec<u8>, number: f64, decimals: u8) -> bool {
     if number.is_sign_negative() || !is_clear {
         return false;
     }
+
     let rounded = whole + u64::from(fraction > 0.5);
     let unit = u64::from(unit);
     let mut digits = itoa::Buffer::new();

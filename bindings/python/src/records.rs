@@ -138,7 +138,7 @@ impl RecordHandler {
     ) -> PyResult<()> {
         forced_unwind::park_instead();
         let logger = Py::new(logger.py(), logger.get()._for_adapter(None, false))?;
-        // Relaxed: see `Output::send`.
+        // Relaxed: see `Output::follow_levels`.
         self.followed_in.store(0, Ordering::Relaxed);
         let mut target = self.target.write().unwrap_or_else(PoisonError::into_inner);
         let before = target.replace(Target { logger, sends_location, prints });
@@ -179,6 +179,7 @@ impl RecordHandler {
             Some(Reader { object, .. }) => Self::handle_natively(slf, &object, record),
             None => Ok(false),
         };
+
         match sent {
             Ok(true) => {}
             Ok(false) => return slf.call_method1(intern!(py, "_handle_formatted"), (record,)),
@@ -233,6 +234,7 @@ impl RecordHandler {
         forced_unwind::park_instead();
         let output = Output::reopened(slf)?;
         let level = level_number(fields)?;
+
         let problem = output.send(
             level,
             created(fields),
@@ -240,9 +242,10 @@ impl RecordHandler {
             None,
             |options, attributes| {
                 output.put_origin(fields, level, attributes)?;
-                match line.is_some() && options.writes_only_lines {
-                    true => put_secrets(extra, options, attributes)?,
-                    false => attributes.extend(extra)?,
+                if line.is_some() && options.writes_only_lines {
+                    put_secrets(extra, options, attributes)?;
+                } else {
+                    attributes.extend(extra)?;
                 }
                 if options.sends_types
                     && let Some(span) = trace::current(slf.py())?
@@ -276,6 +279,7 @@ impl RecordHandler {
         if Self::send_natively(slf, handler, record)? {
             return Ok(true);
         }
+
         let lock = handler.get(intern!(py, "lock")).ok().filter(|lock| !lock.is_none());
         let Some(lock) = lock.filter(|_| originals.has_original_handling(handler)) else {
             return Ok(false);
@@ -303,6 +307,7 @@ impl RecordHandler {
         let Ok(Object { attributes: fields, .. }) = Object::of(record.clone()) else {
             return Ok(false);
         };
+
         let originals = &fast_path.originals;
         let is_plain = record.get_type().is(&originals.record_class);
         let is_positional = || {
@@ -320,6 +325,7 @@ impl RecordHandler {
         if hides || needs_formatter || may_be_of_loguru || is_event(record) {
             return Ok(false);
         }
+
         write(slf, record, &fields, Message::OfRecord(originals, style.format()), true)?;
         Ok(true)
     }
@@ -340,13 +346,17 @@ impl RecordHandler {
         else {
             return Ok(false);
         };
-        let is_enough = match fast_path.originals.is_formatter_class(&formatter) {
-            true => options.writes_only_lines && !is_event(record),
-            false => attribute(intern!(py, "_extras")).is_none(),
+
+        let is_enough = if fast_path.originals.is_formatter_class(&formatter) {
+            options.writes_only_lines && !is_event(record)
+        } else {
+            // A custom formatter's record has no extras, unless the application decides that.
+            attribute(intern!(py, "_extras")).is_none()
         };
         if !is_enough || fast_path.needs_emit || options.redacted.is_some() {
             return Ok(false);
         }
+
         let text = slf.call_method1(intern!(py, "format"), (record,))?;
         let mut line = None;
         if options.writes_lines {
@@ -356,6 +366,7 @@ impl RecordHandler {
                 None => whole,
             });
         }
+
         let message = Message::Formatted { text: text.cast()?, is_line: true, line: line.as_ref() };
         write(slf, record, &fields_of(record)?, message, false)?;
         Ok(true)
@@ -451,11 +462,13 @@ impl<'a, 'py> Output<'a, 'py> {
         describe: impl FnOnce(&RecordOptions, &mut Attributes<'_>) -> PyResult<Content<'py>>,
     ) -> PyResult<Option<Problem<'py>>> {
         let py = self.handler.py();
-        let (logger, severity) = (self.logger.get(), severity_from_number(level));
+        let logger = self.logger.get();
+        let severity = severity_from_number(level);
         let client = logger.client();
         if !client.core.is_enabled(severity) {
             return Ok(None);
         }
+
         let mut buffer = FieldsBuf::with_budget(client.nested_bytes_max);
         let mut defects = Defects::default();
         let options = AdapterApi::of(&client.core).options();
@@ -464,13 +477,15 @@ impl<'a, 'py> Output<'a, 'py> {
         if let Some((format, Event::Record(fields))) = line {
             format.annotate(fields, &message)?;
         }
+
         let line = line.map(|(format, event)| format.line(py, event, &message)).transpose()?;
         let text = match &message {
             Content::Object(object) => Text::of(object)?,
             Content::Utf8(bytes) => Text::Borrowed(bytes),
         };
         let structured = Structured { fields: attributes.fields(), time, text: text.bytes() };
-        let write = || logger.write(py, severity, None, (structured, source), line.as_ref());
+
+        let write = || logger.write(py, severity, None, structured, source, line.as_ref());
         let mut written = Ok(false);
         let mut printed = Ok(());
         if self.prints {
@@ -484,19 +499,17 @@ impl<'a, 'py> Output<'a, 'py> {
             client.on_adapter_refusal();
         }
 
-        let (followed_in, process) = (&self.handler.get().followed_in, fork::generation());
-        // Relaxed: a repeated call is harmless.
-        if followed_in.load(Ordering::Relaxed) != process && written != Ok(false) {
-            // Relaxed: as above.
-            followed_in.store(process, Ordering::Relaxed);
-            self.handler.call_method0(intern!(py, "_follow_levels"))?;
+        if written != Ok(false) {
+            self.follow_levels()?;
         }
         printed?;
+
         if matches!(source, Source::Call { is_disabled: true, .. }) {
             // A warning could run the application's callback.
             return Ok(None);
         }
         client.poll_warnings(py)?;
+
         let (kind, error) = match (written, defects.value, defects.name) {
             (Err(code), ..) => (code.name(), code.text().into_bound_py_any(py)?),
             (Ok(_), Some(error), _) => ("text", (*error).into_bound_py_any(py)?),
@@ -504,6 +517,20 @@ impl<'a, 'py> Output<'a, 'py> {
             (Ok(_), None, None) => return Ok(None),
         };
         Ok(Some(Problem { kind, error }))
+    }
+
+    /// Tells the handler of its first record in this process.
+    #[inline]
+    fn follow_levels(&self) -> PyResult<()> {
+        let followed_in = &self.handler.get().followed_in;
+        let process = fork::generation();
+        // Relaxed: a repeated call is harmless.
+        if followed_in.load(Ordering::Relaxed) != process {
+            // Relaxed: as above.
+            followed_in.store(process, Ordering::Relaxed);
+            self.handler.call_method0(intern!(self.handler.py(), "_follow_levels"))?;
+        }
+        Ok(())
     }
 
     /// Adds the logger name and, if they are wanted, the source location and the level name.
@@ -518,6 +545,7 @@ impl<'a, 'py> Output<'a, 'py> {
             Some(value) if !value.is_none() => attributes.put(name, &value),
             _ => Ok(()),
         };
+
         put(b"logger", intern!(py, "name"))?;
         if self.sends_location {
             put(b"code.file.path", intern!(py, "pathname"))?;
@@ -562,6 +590,7 @@ fn write<'py>(
     {
         return format.annotate(fields, &get_message(record, fields, originals)?);
     }
+
     let source = Source::Record(fields);
     let line = match message {
         Message::OfRecord(_, format) => format.map(|format| (format, Event::Record(fields))),
@@ -584,6 +613,7 @@ fn write<'py>(
                 attributes.put(b"template", &template)?;
             }
         }
+
         if options.sends_types
             && let Some(span) = trace::of_record(fields)?
         {
@@ -597,6 +627,7 @@ fn write<'py>(
             Message::OfRecord(originals, _) => get_message(record, fields, originals),
         }
     })?;
+
     if let Some(Problem { kind, error }) = problem {
         handler.call_method1(intern!(py, "_report"), (record, kind, error))?;
     }
@@ -655,6 +686,7 @@ fn get_message<'py>(
             return Ok(Content::Utf8(text));
         }
     }
+
     record.call_method0(intern!(py, "getMessage")).map(Content::Object)
 }
 

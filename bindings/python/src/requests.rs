@@ -28,8 +28,13 @@ struct Helpers {
 }
 
 /// The native form of `logdrive._requests.Request`.
-#[derive(Default, FromPyObject)]
-pub(crate) struct Request<'py>(u64, Option<Bound<'py, PyString>>, Option<Bound<'py, PyDict>>);
+#[derive(Default)]
+pub(crate) struct Request<'py> {
+    /// It is 0 outside a request.
+    number: u64,
+    id: Option<Bound<'py, PyString>>,
+    variables: Option<Bound<'py, PyDict>>,
+}
 
 /// Notes that the application uses logdrive's middleware.
 pub(crate) fn expect_ids() {
@@ -48,24 +53,31 @@ impl<'py> Request<'py> {
         let load = || statics::import(py, "logdrive._requests")?.extract();
         let Helpers { identify, getters, no_variables } = statics::get_or_create(&HELPERS, load)?;
         if let Source::Record(fields) = source {
-            return identify.bind(py).call1((fields,))?.extract();
+            return Self::from_tuple(&identify.bind(py).call1((fields,))?);
         }
+
         // These shortcuts give what `identify` would, in a fraction of its time.
         for get in getters {
             if let Some(request) = get.bind(py).call0()?.cast::<PyList>()?.iter().next() {
-                return request.extract();
+                return Self::from_tuple(&request);
             }
         }
+
         let mut libraries = [intern!(py, "asyncio"), intern!(py, "greenlet")].into_iter();
-        match libraries.any(|name| trace::loaded_module(name).is_some()) {
-            true => identify.bind(py).call1((py.None(),))?.extract(),
-            false => Ok(Self(0, None, Some(no_variables.bind(py).clone()))),
+        if libraries.any(|name| trace::loaded_module(name).is_some()) {
+            return Self::from_tuple(&identify.bind(py).call1((py.None(),))?);
         }
+        Ok(Self { variables: Some(no_variables.bind(py).clone()), ..Self::default() })
+    }
+
+    fn from_tuple(request: &Bound<'py, PyAny>) -> PyResult<Self> {
+        let (number, id, variables) = request.extract()?;
+        Ok(Self { number, id, variables })
     }
 
     /// Returns the ID that the middleware has given it.
     pub(crate) fn id(&self) -> Option<&[u8]> {
-        self.1.as_ref()?.to_str().ok().map(str::as_bytes)
+        self.id.as_ref()?.to_str().ok().map(str::as_bytes)
     }
 
     /// Adds it to the `tag` of a record with these `fields`, which a formatter may not send, and
@@ -76,7 +88,7 @@ impl<'py> Request<'py> {
         fields: Option<&Bound<'py, PyDict>>,
         bound: Fields<'_>,
     ) -> PyResult<Tag> {
-        let Self(number, _, variables) = self;
+        let Self { number, variables, .. } = self;
         let Some(variables) = variables else {
             return Ok(if *number == 0 { tag } else { tag.in_exact_request(*number) });
         };
@@ -84,10 +96,14 @@ impl<'py> Request<'py> {
         if fields.is_none() && bound.is_empty() && variables.is_empty() {
             return Ok(numbered);
         }
+
         let mut ids = FieldsBuf::default();
-        fields.map_or(Ok(()), |fields| put_ids(&mut ids, fields, true))?;
+        if let Some(fields) = fields {
+            put_ids(&mut ids, fields, true)?;
+        }
         ids.extend(bound);
         put_ids(&mut ids, variables, false)?;
+
         let named = tag.in_request(ids.fields());
         Ok(if named == tag { numbered } else { named })
     }
@@ -99,12 +115,16 @@ fn put_ids(ids: &mut FieldsBuf, entries: &Bound<'_, PyDict>, has_extra: bool) ->
     if entries.is_empty() {
         return Ok(());
     }
+
     for (name, value) in entries.copy()? {
         let Ok(Ok(name)) = name.cast::<PyString>().map(|name| name.to_str()) else { continue };
         let ending = name.as_bytes().last_chunk::<2>();
         if ending.is_some_and(|it| it.eq_ignore_ascii_case(b"id")) && stand_ins::is_scalar(&value) {
             ids.push(name, Value::String(Text::of(&value)?.bytes()));
-        } else if let ("extra", true, Ok(nested)) = (name, has_extra, value.cast_exact()) {
+        } else if has_extra
+            && name == "extra"
+            && let Ok(nested) = value.cast_exact()
+        {
             put_ids(ids, nested, false)?;
         }
     }

@@ -52,18 +52,23 @@ pub(crate) fn with_values<T>(
         let (name, value) = entries.next()?;
         *slot = Some((name.cast_into_exact().ok()?, value));
     }
+
     let mut kinds: Kinds = [Kind::Text; _];
     let mut values = [Raw::Word(0); KEYWORDS_MAX + 1];
     values[0] = Raw::Bytes(message);
     // Two names and the types spread the shapes well enough, and `find` compares all names.
     let hash_of = |keyword: &Option<Keyword<'_>>| keyword.as_ref()?.0.hash().ok();
-    let mut hash = (hash_of(held.first()?)? ^ hash_of(held.last()?)? >> 1) as usize;
+    let first = hash_of(held.first()?)?;
+    let last = hash_of(held.last()?)?;
+    let mut hash = (first ^ (last >> 1)) as usize;
     for (at, keyword) in held.iter().enumerate() {
         let (_, value) = keyword.as_ref()?;
         (kinds[at + 1], values[at + 1]) = raw(value, sends_types)?;
         hash = (hash ^ kinds[at + 1] as usize).wrapping_mul(31);
     }
-    Some(log(find(hash, held, &kinds)?, &values[..=held.len()]))
+
+    let id = find(hash, held, &kinds)?;
+    Some(log(id, &values[..=held.len()]))
 }
 
 #[inline(always)]
@@ -86,6 +91,7 @@ fn find(hash: usize, keywords: &[Option<Keyword<'_>>], kinds: &Kinds) -> Option<
     for probe in 0..PROBES {
         let slot = &SHAPES[hash.wrapping_add(probe) % SLOTS];
         let Some(shape) = slot.get() else { return register(slot, hash, keywords, kinds) };
+
         let is_same = |(known, keyword): (&Py<PyString>, &Option<Keyword<'_>>)| {
             keyword
                 .as_ref()
@@ -113,6 +119,7 @@ fn register(
     for (text, (name, _)) in names[1..].iter_mut().zip(keywords.iter().flatten()) {
         *text = name.to_str().ok().filter(|name| is_ordinary(name))?;
     }
+
     let descriptor = Descriptor {
         dialect: Dialect::Message,
         format: b"",
@@ -122,6 +129,7 @@ fn register(
         flags: C_DOUBLES,
     };
     let id = descriptor.register(&kinds[..=keywords.len()])?;
+
     let names = keywords.iter().flatten().map(|(name, _)| name.clone().unbind()).collect();
     // If another thread took the slot, the next call registers again and gets the same ID.
     let _raced = slot.set(Box::new(Shape { hash, names, kinds: *kinds, id }));

@@ -17,7 +17,12 @@ use crate::{extras, trace};
 const REDACTED: &[u8] = b"[REDACTED]";
 
 /// The getters of `type.__name__` and `type.__module__`, which a metaclass cannot intercept.
-static GETTERS: OnceBox<[Py<PyAny>; 2]> = OnceBox::new();
+static GETTERS: OnceBox<Getters> = OnceBox::new();
+
+struct Getters {
+    name: Py<PyAny>,
+    module: Py<PyAny>,
+}
 
 /// Returns `template % arguments`. A placeholder without an argument stays as it is, and an
 /// argument without a placeholder is appended. Named arguments obey `redacted`.
@@ -50,6 +55,7 @@ pub(crate) fn message<'py>(
             }
         }
     }
+
     for argument in rest {
         out.push(b' ');
         push(&mut out, b"%s", argument)?;
@@ -66,6 +72,7 @@ pub(crate) fn put_extra<'py>(
     let Ok(entries) = entries.cast_exact::<PyDict>() else {
         return if entries.is_none() { Ok(()) } else { out.set_item("extra", stand_in(entries)?) };
     };
+
     for (name, value) in pairs(entries) {
         if name.is_exact_instance_of::<PyString>() && !standard.contains(&name)? {
             out.set_item(name, if is_scalar(&value) { value } else { stand_in(&value)? })?;
@@ -80,9 +87,10 @@ pub(crate) fn put_exception<'py>(
     exc_info: Bound<'py, PyAny>,
 ) -> PyResult<()> {
     let py = out.py();
-    let exc_info = match exc_info.cast::<PyBool>().is_ok_and(|flag| flag.is_true()) {
-        true => statics::import(py, "sys")?.call_method0(intern!(py, "exc_info"))?,
-        false => exc_info,
+    let exc_info = if exc_info.cast::<PyBool>().is_ok_and(|flag| flag.is_true()) {
+        statics::import(py, "sys")?.call_method0(intern!(py, "exc_info"))?
+    } else {
+        exc_info
     };
     let error = match exc_info.cast_exact::<PyTuple>() {
         Ok(triple) => triple.get_item(1)?,
@@ -91,8 +99,10 @@ pub(crate) fn put_exception<'py>(
     if !error.is_instance_of::<PyBaseException>() {
         return Ok(());
     }
-    let [name, module] = getters(py)?.each_ref().map(|it| it.bind(py).call1((error.get_type(),)));
-    let parts = [module?, name?];
+
+    let Getters { name, module } = getters(py)?;
+    let class = error.get_type();
+    let parts = [module.bind(py).call1((&class,))?, name.bind(py).call1((&class,))?];
     out.set_item("exception.type", intern!(py, ".").call_method1(intern!(py, "join"), (parts,))?)
 }
 
@@ -123,13 +133,15 @@ fn push(out: &mut Vec<u8>, format: &[u8], value: &Bound<'_, PyAny>) -> PyResult<
     if percent::push(out, format, value) {
         return Ok(());
     }
+
     let py = value.py();
-    let formatted = match is_scalar(value) {
-        true => PyString::new(py, &String::from_utf8_lossy(format))
+    let formatted = if is_scalar(value) {
+        PyString::new(py, &String::from_utf8_lossy(format))
             .rem((value,))
             .or_else(|_| value.str().map(Bound::into_any))
-            .or_else(|_| stand_in(value))?,
-        false => stand_in(value)?,
+            .or_else(|_| stand_in(value))?
+    } else {
+        stand_in(value)?
     };
     out.extend_from_slice(Text::of(&formatted)?.bytes());
     Ok(())
@@ -154,15 +166,14 @@ pub(crate) fn is_scalar(value: &Bound<'_, PyAny>) -> bool {
 
 fn stand_in<'py>(value: &Bound<'py, PyAny>) -> PyResult<Bound<'py, PyAny>> {
     let py = value.py();
-    let [get_name, _] = getters(py)?;
-    let name = get_name.bind(py).call1((value.get_type(),))?.cast_into::<PyString>()?;
+    let name = getters(py)?.name.bind(py).call1((value.get_type(),))?.cast_into::<PyString>()?;
     Ok(PyString::new(py, &["<", name.to_str()?, ">"].concat()).into_any())
 }
 
-fn getters(py: Python<'_>) -> PyResult<&'static [Py<PyAny>; 2]> {
+fn getters(py: Python<'_>) -> PyResult<&'static Getters> {
     statics::get_or_create(&GETTERS, || {
         let attributes = py.get_type::<PyType>().getattr("__dict__")?;
         let getter = |name| PyResult::Ok(attributes.get_item(name)?.getattr("__get__")?.unbind());
-        Ok([getter("__name__")?, getter("__module__")?])
+        Ok(Getters { name: getter("__name__")?, module: getter("__module__")? })
     })
 }

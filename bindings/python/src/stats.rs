@@ -30,6 +30,7 @@ pub(crate) fn health<'py>(
         entry.set_item("message", &problem.message)?;
         problems.append(entry)?;
     }
+
     let health = PyDict::new(py);
     health.set_item("name", &destination.name)?;
     health.set_item("stats", dictionary(py, &destination.stats.figures())?)?;

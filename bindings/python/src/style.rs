@@ -39,9 +39,14 @@ pub(crate) struct FastPath {
     /// Whether the handler has an option that only its `emit` supports.
     pub(crate) needs_emit: bool,
     writes_lines: bool,
-    /// The latest translation, and how many there were. The lock is held only briefly and with the
-    /// GIL.
-    translated: Mutex<(Option<Arc<Format>>, usize)>,
+    /// The lock is held only briefly and with the GIL.
+    translated: Mutex<Translations>,
+}
+
+#[derive(Clone, Default)]
+struct Translations {
+    latest: Option<Arc<Format>>,
+    count: usize,
 }
 
 impl FastPath {
@@ -61,6 +66,7 @@ impl FastPath {
             return Err(Obstacle::Formatter);
         }
         self.originals.check_messages(handler)?;
+
         if self.needs_emit {
             return Ok(Style::Emit(Obstacle::HandlerOption));
         }
@@ -81,7 +87,7 @@ impl FastPath {
         formatter: &Bound<'_, PyAny>,
         scrutiny: Scrutiny,
     ) -> Option<Arc<Format>> {
-        let (latest, count) =
+        let Translations { latest, count } =
             self.translated.lock().unwrap_or_else(PoisonError::into_inner).clone();
         match latest {
             Some(format) if format.watch.is_current(handler, formatter, scrutiny) => Some(format),
@@ -97,8 +103,10 @@ impl FastPath {
             .and_then(|translation| Format::new(&translation, self.writes_lines))
             .ok()
             .map(Arc::new);
+
         let mut translated = self.translated.lock().unwrap_or_else(PoisonError::into_inner);
-        let before = std::mem::replace(&mut *translated, (format.clone(), count));
+        let before =
+            std::mem::replace(&mut *translated, Translations { latest: format.clone(), count });
         // Dropped outside the lock, because that can run finalizers.
         drop(translated);
         drop(before);

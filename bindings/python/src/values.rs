@@ -26,7 +26,8 @@ pub(crate) fn push_untyped(
     name: &[u8],
     value: &Bound<'_, PyAny>,
 ) -> PyResult<()> {
-    let (mut digits, text);
+    let mut digits;
+    let text;
     let value = match common_scalar(value) {
         Some(Value::Double(number)) if prints_without_exponent(number) => {
             digits = ryu::Buffer::new();
@@ -112,10 +113,12 @@ struct Converter<'a> {
 
 impl Converter<'_> {
     fn object(&mut self, name: &[u8], value: &Bound<'_, PyAny>) -> PyResult<()> {
-        let (py, identity) = (value.py(), value.as_ptr().addr());
+        let py = value.py();
+        let identity = value.as_ptr().addr();
         if !is_container_subclass(value) && self.builtin(name, value, identity)? {
             return Ok(());
         }
+
         let to_builtin = statics::get_or_create(&TO_BUILTIN, || {
             Ok(statics::import(py, "logdrive._values")?.getattr("to_builtin")?.unbind())
         });
@@ -186,6 +189,7 @@ impl Converter<'_> {
             let items = entries.call_method0(intern!(py, "items"));
             items.and_then(|items| self.pairs(items.try_iter()?.map(|item| item?.extract())))
         };
+
         outcome.or_else(|error| {
             self.out.push("_truncated", Value::String(b"[truncated]"));
             self.defects.keep(py, error)

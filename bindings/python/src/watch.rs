@@ -40,14 +40,15 @@ impl Watch {
         scrutiny: Scrutiny,
     ) -> bool {
         let py = handler.py();
-        let has_entry = |(entries, name, expected): &Entry| match (
-            entries.bind(py).get_item(name),
-            expected.first(),
-        ) {
-            (Ok(Some(value)), Some(expected)) => value.is(expected),
-            (Ok(None), None) => true,
-            _ => false,
+        let has_entry = |(entries, name, expected): &Entry| {
+            let found = entries.bind(py).get_item(name);
+            match (found, expected.first()) {
+                (Ok(Some(value)), Some(expected)) => value.is(expected),
+                (Ok(None), None) => true,
+                _ => false,
+            }
         };
+
         formatter.is(&self.formatter)
             && handler.getattr(intern!(py, "terminator")).is_ok_and(|it| it.is(&self.terminator))
             && self.classes.iter().all(|(object, class)| object.bind(py).get_type().is(class))

@@ -47,6 +47,7 @@ pub fn with_logger<T>(
     look_up: impl FnOnce() -> Result<Logger, Code>,
     body: impl FnOnce(&Logger) -> Result<T, Code>,
 ) -> Result<T, Code> {
+    // Only a hit takes it, so that it is left for a miss.
     let mut body = Some(body);
     let tried = RECENT.with(|recent| {
         let tried = recent.read(|recent| {
@@ -55,6 +56,7 @@ pub fn with_logger<T>(
         });
         tried.unwrap_or(Some(Err(Code::Reentrant)))
     });
+
     match (tried, body) {
         (Some(outcome), _) => outcome,
         (_, Some(body)) => body(&look_up()?),
@@ -76,6 +78,7 @@ pub fn remember(handle: u64, logger: &Logger, is_open: impl Fn(u64) -> bool) -> 
         recent.push((handle, logger.clone()));
         forgotten
     };
+
     thread_end::call_at_end(Purpose::Loggers, clear);
     RECENT.with(|recent| recent.write(add)).unwrap_or_default()
 }
