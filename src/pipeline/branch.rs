@@ -20,7 +20,7 @@ use crate::pipeline::shared::local_output::LocalOutput;
 use crate::pipeline::shared::prepare::{self, TmpfsBudget};
 use crate::pipeline::shared::warnings::Warnings;
 use crate::pipeline::telemetry::{StatsPublisher, Telemetry};
-use crate::pipeline::threads::Threads;
+use crate::pipeline::threads::{BatcherParts, Threads};
 use crate::primitives::clock::Clock;
 use crate::ring::{Arena, Registry};
 use crate::stats::Counters;
@@ -149,7 +149,7 @@ impl Prepared {
             batcher.admit();
         }
 
-        let batcher = Some(Box::new((batcher, publisher)));
+        let batcher = Some(Box::new(BatcherParts { batcher, publisher }));
         let resumption = direct.resumption(shared.destination);
         let threads = Arc::new(Threads::new(&shared, batcher, adoption, sender, resumption));
         Branch { telemetry, threads, starts_now }

@@ -26,6 +26,7 @@ pub(in crate::pipeline) fn for_orphans(
     let start = clock.moment();
     let mut last = None;
     let mut moved_at = start;
+
     loop {
         if are_orphans_delivered(shared) {
             return true;
@@ -34,10 +35,13 @@ pub(in crate::pipeline) fn for_orphans(
         let stats = counters.sender().clone();
         let now = clock.moment();
         let progress = (stats.adopted_delivered, stats.adopted_dropped, stats.adopted_slots);
-        if last.replace(progress) != Some(progress) {
+        if last != Some(progress) {
+            last = Some(progress);
             moved_at = now;
         }
-        if now.since(start) >= deadline || now.since(moved_at) >= STALL_TIMEOUT || !go_on() {
+
+        let is_stalled = now.since(moved_at) >= STALL_TIMEOUT;
+        if now.since(start) >= deadline || is_stalled || !go_on() {
             return false;
         }
         std::thread::sleep(POLL_INTERVAL);

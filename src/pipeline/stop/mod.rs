@@ -41,6 +41,14 @@ struct StoppingDestination {
     is_resolved: bool,
 }
 
+/// A destination whose threads have been waited for.
+struct Joined {
+    telemetry: Telemetry,
+    is_resolved: bool,
+    /// `None` if a thread hangs.
+    stopped: Option<Stopped>,
+}
+
 /// The spool and slot of a destination whose threads have ended.
 struct Stopped {
     own: SpoolHandle,
@@ -120,23 +128,33 @@ impl Stopping {
         let clock = self.main.shared.clock;
         let start = clock.moment();
         let rest = &|| deadline.saturating_sub(clock.moment().since(start));
+
         self.flush(rest, awaits_recovery);
+
         for StoppingDestination { telemetry, batcher, .. } in &self.destinations {
             telemetry.shared.mailbox.threads.stop_batcher();
             batcher.wake();
         }
-        let ended = Vec::from_iter(self.destinations.into_iter().map(|destination| {
+
+        let mut joined = Vec::new();
+        for destination in self.destinations {
             let telemetry = destination.telemetry.clone();
             let is_resolved = destination.is_resolved;
-            (telemetry, is_resolved, destination.join(rest))
-        }));
+            joined.push(Joined { telemetry, is_resolved, stopped: destination.join(rest) });
+        }
+
         // A thread that hangs may still use the arena.
-        if ended.iter().all(|(.., own)| own.is_some()) {
+        if joined.iter().all(|it| it.stopped.is_some()) {
             self.main.arena.release();
         }
+
         let mut is_complete = true;
-        for (telemetry, is_resolved, own) in ended {
-            let is_resolved = own.is_some_and(|it| it.close(&telemetry)) && is_resolved;
+        for Joined { telemetry, is_resolved, stopped } in joined {
+            let is_drained = match stopped {
+                Some(stopped) => stopped.close(&telemetry),
+                None => false,
+            };
+            let is_resolved = is_resolved && is_drained;
             telemetry.shared.flush_tracker.close(is_resolved);
             telemetry.warn(Check::Final { has_backlog: true });
             is_complete &= is_resolved;
@@ -151,13 +169,18 @@ impl Stopping {
         let has_rings = self.main.arena.current().has_rings();
         let requests = Vec::from_iter(self.destinations.iter().map(|it| it.request_flush()));
         for (destination, request) in self.destinations.iter_mut().zip(requests) {
-            // Without threads, any records stay in the slot.
-            destination.is_resolved = request.map_or(!has_rings, |it| destination.wait(it, rest()));
+            destination.is_resolved = match request {
+                Some(request) => destination.wait(request, rest()),
+                // Without threads, any records stay in the slot.
+                None => !has_rings,
+            };
         }
+
         for destination in self.destinations.iter_mut().filter(|it| it.is_resolved) {
             if !destination.runs() || rest().is_zero() {
                 continue;
             }
+
             let shared = &destination.telemetry.shared;
             if awaits_recovery {
                 wait::for_orphans(shared, rest(), &mut || true);
@@ -196,13 +219,17 @@ impl StoppingDestination {
         let runs = self.runs();
         let shared = &self.telemetry.shared;
         let output = shared.mailbox.local_output().map(|local| &local.output);
+
         let is_hung = output.is_some_and(|it| it.blocked_for() >= HUNG_WRITE);
         let grace = if is_hung { Duration::ZERO } else { GRACE };
         let ended = self.batcher.join_within(rest() + grace).and_then(|thread| thread.batcher);
-        let end = ended.as_ref().map(|parts| parts.0.end());
-        let ended = ended.map(|parts| (last_writer(parts.0), parts.1));
+        let end = ended.as_ref().map(|parts| parts.batcher.end());
+        let ended = ended.map(|parts| (last_writer(parts.batcher), parts.publisher));
+
         // Records that remain in the rings have no numbers yet.
-        let end = end.filter(|_| matches!(ended, Some((Some(_), _))));
+        let is_all_committed = ended.as_ref().is_some_and(|(writer, _)| writer.is_some());
+        let end = end.filter(|_| is_all_committed);
+
         shared.counters.records().on_batcher_stopped();
         if self.telemetry.arena.current().is_lost() {
             own_end::tell_of_damage(shared);
@@ -210,9 +237,11 @@ impl StoppingDestination {
         if runs {
             ends::tell_at_close(shared, end.as_ref(), rest());
         }
+
         shared.mailbox.threads.stop_sender();
         shared.sender.wake();
         let (writer, mut publisher) = ended?;
+
         let sender = self.sender.join_within(rest() + GRACE);
         // This unlocks orphans that the sender has not taken, even if a logger keeps this state
         // alive.
@@ -220,12 +249,14 @@ impl StoppingDestination {
         if let Some(output) = output {
             output.abandon();
         }
+
         let mut sender = sender?;
         if runs {
             publisher.write(None);
         }
         let marker_writer = sender.take_marker_writer();
         let mut own = sender.into_own()?;
+
         if self.is_resolved
             && !shared.mailbox.losses().journal.has_unreported()
             && own.reader.is_drained()
@@ -239,10 +270,12 @@ impl StoppingDestination {
                 own.reader.resolved_watermark().doubtful,
             );
         }
+
         if writer.is_some() {
             own.slot.close_rings_on_drop();
         }
         own.writer = writer;
+
         let has_untold = ends::note_untold(shared, end.as_ref(), &mut own.slot);
         let has_records = runs && (own.writer.is_none() || !own.reader.is_drained());
         let must_stay = has_untold || shared.mailbox.losses().journal.has_unreported();
@@ -278,9 +311,13 @@ fn remove_drained(mut own: SpoolHandle, must_stay: bool) -> bool {
         let is_drained = own.reader.is_drained();
         return own.remove_drained().is_ok() && is_drained;
     }
+
     // Unreadable records are counted as damaged and left for the next process, since waiting would
     // not help.
     let has_unreadable_records = own.reader.has_unreadable_records();
-    // The next process removes the files that stay after an error.
-    own.remove_drained().ok().is_none_or(|is_gone| is_gone || has_unreadable_records)
+    match own.remove_drained() {
+        Ok(is_gone) => is_gone || has_unreadable_records,
+        // The next process removes the files that stay.
+        Err(_kept) => true,
+    }
 }

@@ -26,7 +26,7 @@ impl Stepped {
     /// Runs one iteration of the batcher's thread. Returns whether it has more orphans to recover.
     pub(crate) fn step_batcher(&mut self) -> bool {
         let is_busy = self.batcher.adoption.step();
-        self.batcher.batcher.as_mut().unwrap().0.step();
+        self.batcher.batcher.as_mut().unwrap().batcher.step();
         is_busy
     }
 }

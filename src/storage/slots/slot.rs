@@ -202,11 +202,9 @@ impl Slot {
         if self.backlog_marker.is_none() {
             self.backlog_marker = self.new_backlog_marker();
         }
-        let Some((marker, destination)) =
-            self.backlog_marker.as_mut().zip(self.destination.as_ref())
-        else {
-            return Ok(());
-        };
+
+        let Some(marker) = &mut self.backlog_marker else { return Ok(()) };
+        let Some(destination) = &self.destination else { return Ok(()) };
         marker.write(&self.spool_dir, destination, &self.notes)
     }
 
@@ -258,6 +256,7 @@ impl Slot {
             // After a failure, the next call tries again.
             let _tried_again = self.make_ring_dir();
         }
+
         if !self.spool_locks.is_empty() && self.spool_dir.join(SLOT_FILE).exists() {
             return true;
         }
@@ -267,12 +266,14 @@ impl Slot {
     pub(super) fn make_ring_dir(&mut self) -> io::Result<()> {
         file::create_private_directory(&self.ring_dir)?;
         let lock = SlotLock::acquire(&self.ring_dir)?.ok_or(io::ErrorKind::NotFound)?;
+
         self.mark_client(&self.ring_dir)?;
         write_destination(&self.ring_dir, self.destination.as_ref())?;
         fs::write(
             self.ring_dir.join(SPOOL_DIR_FILE),
             names(&self.spool_dir, &self.owner, &self.notes),
         )?;
+
         self.ring_lock = Some(lock);
         Ok(())
     }
@@ -282,12 +283,15 @@ impl Slot {
     pub(super) fn make_spool_dir(&mut self) -> io::Result<()> {
         let fresh = self.unfinished_dir();
         file::create_private_directory(&fresh)?;
+
         // The lock comes first, because a process that removes unfinished directories holds it
         // throughout.
         let lock = SlotLock::acquire(&fresh)?.ok_or(io::ErrorKind::NotFound)?;
+
         self.mark_client(&fresh)?;
         write_destination(&fresh, self.destination.as_ref())?;
         fs::write(fresh.join(SLOT_FILE), names(&self.ring_dir, &self.owner, &self.notes))?;
+
         fs::rename(&fresh, &self.spool_dir)?;
         self.spool_locks.push(lock);
         self.keep_slot_file();
@@ -355,6 +359,7 @@ impl Slot {
         if positions.is_empty() {
             *positions = read_positions(&self.ring_dir);
         }
+
         let is_aside = self.has_unreadable_arena() && !self.arena_path().try_exists()?;
         if is_aside {
             fs::rename(self.ring_dir.join(UNREADABLE_ARENA_FILE), self.arena_path())?;
@@ -409,8 +414,9 @@ impl Slot {
     /// Removes an unused slot after the client failed to start. Spool files are kept.
     pub(crate) fn discard(self) {
         // Errors are ignored in favor of the startup error. The next process removes any leftovers.
-        let dirs = [&self.ring_dir, &self.spool_dir, &self.unfinished_dir()];
-        let _left_for_the_next = dirs.map(|dir| remove_unused(dir));
+        for dir in [&self.ring_dir, &self.spool_dir, &self.unfinished_dir()] {
+            let _left_for_the_next = remove_unused(dir);
+        }
     }
 
     /// Removes the slot with its spool and arenas, even if they cannot be read.
@@ -426,6 +432,7 @@ impl Slot {
                 remove_if_exists(&path)?;
             }
         }
+
         self.remove()
     }
 
@@ -439,6 +446,7 @@ impl Slot {
         if self.has_unreadable_arena() || self.is_denied() {
             return Ok(());
         }
+
         self.remove_arena()?;
         remove_if_exists(&self.ring_dir.join(POSITIONS_FILE))?;
         if self.ring_dir != self.spool_dir && self.ring_dir.is_dir() {
@@ -446,20 +454,24 @@ impl Slot {
             remove_if_exists(&self.ring_dir.join(SPOOL_DIR_FILE))?;
             remove_empty(&self.ring_dir)?;
         }
+
         // This directory remains if the disk was too full to finish creating it.
         if self.spool_locks.is_empty() || self.unfinished_dir().exists() {
             remove_unused(&self.unfinished_dir())?;
         }
+
         loss_files::remove(&self.spool_dir)?;
         remove_if_exists(&self.spool_dir.join(SLOT_FILE))?;
         crash_point(Point::SlotEmptied);
         remove_empty(&self.spool_dir)?;
+
         self.kept_slot_file = None;
         self.ring_lock = None;
         self.spool_locks.clear();
         for dir in self.dirs() {
             remove_emptied(dir);
         }
+
         // No file is left that dropping would have to release.
         NO_OWNER.clone_into(&mut self.owner);
         Ok(())
@@ -471,6 +483,7 @@ impl Drop for Slot {
         if self.owner != process::token() {
             return;
         }
+
         // If the owner cannot be cleared, the slot becomes an orphan when this process exits.
         if self.spool_dir.join(SLOT_FILE).exists() {
             let _kept = write_slot_file(&self.spool_dir, &self.ring_dir, NO_OWNER, &self.notes);

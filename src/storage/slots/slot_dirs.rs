@@ -71,9 +71,11 @@ impl SlotDirs {
         let spool_dir = settings.spool.dir.as_deref();
         let mut slot_dirs = Self::new(ring_dir_of(settings), spool_dir, &settings.client.name);
         slot_dirs.client = settings.role.as_ref().map(|role| role.client.clone());
+
         slot_dirs.searcher.service =
             (!settings.client.is_temporary).then(|| settings.service.clone());
         slot_dirs.searcher.program = Program::of_client(settings);
+
         slot_dirs.notes.program = slot_dirs.searcher.program.clone();
         slot_dirs.notes.settings = Some(writer_settings::encode(settings));
         slot_dirs.notes.has_open_rings = true;
@@ -102,6 +104,7 @@ impl SlotDirs {
         if self.ring != self.spool {
             names.extend(scan.names_of_service(&self.ring, &service.name));
         }
+
         for name in names {
             if name == self.name || self.former_names.contains(&name) {
                 continue;
@@ -142,6 +145,7 @@ impl SlotDirs {
         let other_root = if location.spool == self.ring { &self.spool } else { &self.ring };
         let mut there = self.clone();
         there.spool.clone_from(if changes_root { other_root } else { &location.spool });
+
         if location.name != self.name {
             let service = self.searcher.service.as_ref().map(|service| service.name.clone());
             there.client = service.filter(|service| *service != location.name);
@@ -179,7 +183,9 @@ impl SlotDirs {
     /// Returns directories whose next slot gets a worker number that nobody holds.
     fn with_free_worker(&self) -> Self {
         let mut numbered = self.clone();
-        if let Some(line) = numbered.notes.settings.as_mut().filter(|_| self.notes.has_worker()) {
+        if self.notes.has_worker()
+            && let Some(line) = &mut numbered.notes.settings
+        {
             // An earlier scan would miss the numbers that were chosen before we had the lock.
             let scan = Scan::default();
             let inventory = Inventory::of_spools(&self.searcher, self.locations(), &scan);
@@ -204,25 +210,28 @@ impl SlotDirs {
 
     fn create_for(&self, destination: Option<&Destination>) -> Result<Slot, SlotError> {
         for _ in 1..CREATE_TRIES_MAX {
-            match self.try_create(random_instance()?, destination) {
-                (slot, true) => slot.discard(),
-                (slot, false) => {
-                    if self
-                        .searcher
-                        .adopter
-                        .as_ref()
-                        .is_some_and(|adopter| adopter.outlives_power_cuts())
-                    {
-                        // If the disk fails, the spool's own syncs will fail too and are reported.
-                        let _unsynced = sync_destination(&slot.spool_dir);
-                    }
-                    return Ok(slot);
-                }
+            let (slot, was_disturbed) = self.try_create(random_instance()?, destination);
+            if was_disturbed {
+                slot.discard();
+                continue;
             }
+
+            if self.is_durable() {
+                // If the disk fails, the spool's own syncs will fail too and are reported.
+                let _unsynced = sync_destination(&slot.spool_dir);
+            }
+            return Ok(slot);
         }
+
         // A persistent `NotFound` is not caused by a race: the path is unusable, like one under
         // /proc.
-        Ok(self.try_create(random_instance()?, destination).0)
+        let (slot, _was_disturbed) = self.try_create(random_instance()?, destination);
+        Ok(slot)
+    }
+
+    /// Returns whether the destination's slots must survive a power failure.
+    fn is_durable(&self) -> bool {
+        self.searcher.adopter.as_ref().is_some_and(|adopter| adopter.outlives_power_cuts())
     }
 
     /// Creates and locks a new slot that can take over the arena of `other`. Unlike with
@@ -253,9 +262,11 @@ impl SlotDirs {
         let mut slot =
             Slot::new(instance, ring_dir, spool_dir, destination.cloned(), self.notes.clone());
         slot.client.clone_from(&self.client);
+
         let spool = slot.make_spool_dir();
         let ring = if slot.ring_dir == slot.spool_dir { Ok(()) } else { slot.make_ring_dir() };
         crash_point(Point::SlotMade);
+
         // `NotFound` means that another process removed the new directory or its empty parent.
         let is_disturbance = |error: io::Error| error.kind() == io::ErrorKind::NotFound;
         let was_disturbed = [spool, ring].into_iter().any(|made| made.is_err_and(is_disturbance));
@@ -270,6 +281,7 @@ impl SlotDirs {
         if !orphan.may_be_adopted() {
             return None;
         }
+
         let number_lock = self.notes.has_worker().then(|| NumberLock::take(location));
         if number_lock.is_some() {
             let beside =
@@ -278,6 +290,7 @@ impl SlotDirs {
                 return None;
             }
         }
+
         let spool_dir = orphan.spool_dir();
         let ring_dir = orphan.recorded_ring_dir();
         let spool_lock = SlotLock::acquire(&spool_dir).ok()??;
@@ -285,9 +298,11 @@ impl SlotDirs {
         if ring_dir != spool_dir && ring_dir.is_dir() {
             ring_lock = Some(SlotLock::acquire(&ring_dir).ok()??);
         }
+
         let mut notes = Notes::read(&spool_dir.join(SLOT_FILE)).or_beside_rings(&ring_dir);
         notes.is_adopted = true;
         write_slot_file(&spool_dir, &ring_dir, &process::token(), &notes).ok()?;
+
         let mut slot =
             Slot::new(instance, ring_dir, spool_dir, orphan.destination().cloned(), notes);
         slot.ring_lock = ring_lock;
@@ -318,10 +333,12 @@ impl SlotDirs {
         if slot.is_none() && super::files::holds_slot_files(&dir) {
             return Ok(false);
         }
+
         match std::fs::remove_dir_all(dir.join(crate::storage::spool::QUARANTINE_DIR)) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
             _removed_or_absent => {}
         }
+
         match slot {
             Some(slot) => slot.remove_with_content()?,
             None => super::cleanup::remove_empty(&dir)?,
@@ -338,8 +355,7 @@ impl SlotDirs {
     pub(crate) fn pointer_writer(&self) -> Option<PointerWriter> {
         let name = self.client.as_ref().unwrap_or(&self.name).clone();
         let pointer = Pointer { name, ring: self.ring.clone(), spool: self.spool.clone() };
-        let is_durable = self.searcher.adopter.as_ref().is_some_and(|it| it.outlives_power_cuts());
-        PointerWriter::new(pointer, is_durable)
+        PointerWriter::new(pointer, self.is_durable())
     }
 
     pub(crate) fn control_file(&self) -> PathBuf {
