@@ -324,6 +324,7 @@ impl<'a> Source<'a> {
                 self.leftover(at),
                 self.unsafe_code(at),
                 self.ordering(at),
+                self.never_inlined(at),
                 self.verifier(at),
                 self.protocol(at),
                 self.distant_methods(at),
@@ -490,6 +491,17 @@ impl<'a> Source<'a> {
         }
         let explained = (at.saturating_sub(3)..=at).any(|line| self.lines[line].contains("//"));
         (!explained).then(|| "an ordering without its reason in the three lines above".to_owned())
+    }
+
+    fn never_inlined(&self, at: usize) -> Option<String> {
+        if at >= self.code_lines || !self.ships() || self.code[at].trim() != "#[inline(never)]" {
+            return None;
+        }
+
+        let mut above = self.lines[..at].iter().rev().map(|line| line.trim_start());
+        let before_attributes = above.find(|line| !line.starts_with("#["))?;
+        (!before_attributes.starts_with("//"))
+            .then(|| "#[inline(never)] without its reason above the attributes".to_owned())
     }
 }
 

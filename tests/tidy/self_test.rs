@@ -53,6 +53,13 @@ fn dependencies_within_a_folder() {
 }
 
 #[test]
+fn reasons_for_not_inlining() {
+    let attributes = "#[cold]\n#[inline(never)]\nfn b() {}";
+    found("src/ring/a.rs", &format!("//! a\n\n{attributes}"), "without its reason");
+    clean("src/ring/a.rs", &format!("//! a\n\n// Its frame is large.\n{attributes}"));
+}
+
+#[test]
 fn unsafe_code() {
     found("src/ring/writer/mod.rs", "//! a\nunsafe { b() }", "unsafe is only allowed");
     found("tests/a.rs", "unsafe fn b() {}", "unsafe is only allowed");
