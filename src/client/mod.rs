@@ -251,16 +251,19 @@ impl Client {
                 ForkChain::without_pipeline(Arc::new(settings)).map_err(start_error)?;
             return Ok(Self::over(fork_chain, Some(Consumer::new(arena))));
         }
+
         // A pipeline that starts later skips this check, because buffering in memory is better
         // than not logging at all.
         pipeline::check_dirs(&settings).map_err(start_error)?;
         let locks = pipeline::rotate_on_open(&mut settings);
+
         let settings = Arc::new(settings);
         let fork_chain = match start {
             Start::Now => ForkChain::start(settings, Vec::new()),
             Start::Lazy => ForkChain::lazy(settings),
         };
         let client = Self::over(fork_chain.map_err(start_error)?.holding(locks), None);
+
         if !client.fork_chain().settings().client.is_command {
             client.fork_chain().recover_last_lines();
         }
@@ -316,12 +319,14 @@ impl Client {
         if capture.is_none() {
             core.fork_chain().register_for_exit();
         }
+
         let logger = Logger::new(core.clone(), FIRST_STREAM);
         // A `logdrive level` override that is already in force applies from the first call.
         core.read_control();
         if core.fork_chain().settings().client.control == Control::Eager {
             AdapterApi::of(&logger).levels().start_threads();
         }
+
         let shared = ClientInner {
             core,
             closer: OnceLock::new(),
@@ -496,6 +501,7 @@ impl Client {
             dropped += telemetry.lost_in_this_run(&stats);
             refused += stats.refused_total();
         }
+
         if let Some(process) = self.fork_chain().processes().next() {
             process.flushes.set_reported(FlushReport { dropped, refused });
         }
@@ -914,6 +920,7 @@ impl Drop for ClientInner {
         if std::thread::panicking() {
             self.core.fork_chain().dump_recorder(DumpCause::Panic);
         }
+
         let fork_chain = self.core.fork_chain();
         // One owner is the logger in the last `Client`, which is dropped after this.
         let has_loggers = self.closer.get().is_some_and(|closer| closer.strong_count() > 1);

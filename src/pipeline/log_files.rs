@@ -48,6 +48,7 @@ pub(crate) fn rotate_on_open(client: &mut Settings) -> Vec<OpenLock> {
     if client.client.is_temporary {
         return locks;
     }
+
     let mut warnings = Vec::new();
     let additional = client.destinations.iter().skip(1).map(Arc::as_ref);
     for settings in additional.chain([&*client]).filter(|it| it.local.rotate_on_open) {
@@ -58,6 +59,7 @@ pub(crate) fn rotate_on_open(client: &mut Settings) -> Vec<OpenLock> {
             Err(error) => warnings.push(format!("rotate.on_open: {error}; appending to the file")),
         }
     }
+
     client.client.ignored_variables.append(&mut warnings);
     locks
 }
@@ -74,10 +76,10 @@ impl LogFiles {
         let default = client.client.directives.default_level().unwrap_or(Severity::Trace);
         let level = |it: &Settings| it.role.as_ref().and_then(|role| role.level).unwrap_or(default);
         let lowest = destinations.iter().map(|it| level(&it.settings)).min();
+
         let mut missing = Vec::new();
-        for DestinationContext { settings, mailbox, .. } in
-            destinations.iter().filter(|_| !client.client.is_command)
-        {
+        let destinations = if client.client.is_command { &[] } else { destinations };
+        for DestinationContext { settings, mailbox, .. } in destinations {
             let Some(local) = mailbox.local_output() else { continue };
             let place = local.output.place();
             let mode = settings.local.mode();

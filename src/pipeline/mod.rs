@@ -217,6 +217,7 @@ fn prepare_branches(
     let has_direct_writes = settings.has_direct_writes();
     let mut branches = Vec::<Prepared>::new();
     let mut arena = None;
+
     // The main destination comes last, because its arena names the instances of the others.
     for (index, settings) in settings.each_destination().iter().enumerate().rev() {
         let prepared = Prepared::new(
@@ -249,6 +250,7 @@ fn prepare_branches(
             }
         }
     }
+
     let (arena, options) = arena.expect("there is a main destination");
     Ok((branches, arena, options))
 }

@@ -32,9 +32,11 @@ pub(crate) fn start(close: impl FnOnce() + Send + 'static) -> bool {
     if closers.is_stopped {
         return true;
     }
+
     for finished in closers.threads.extract_if(.., |closer| closer.is_finished()) {
         finished.join();
     }
+
     let Ok(closer) = thread::start("logdrive-close", close) else { return false };
     closers.threads.push(closer);
     true

@@ -37,11 +37,13 @@ pub(super) fn wake(client: Weak<dyn Owner>) {
     let mut watches = WATCHES.get_or_init(Mutex::default).lock();
     watches.retain(|watch| !watch.thread.is_finished());
     if let Some(watch) = watches.iter().find(|watch| watch.client.ptr_eq(&client)) {
-        return watch.thread.unpark();
+        watch.thread.unpark();
+        return;
     }
     if exit_flag::has_begun() {
         return;
     }
+
     let is_stopped = Arc::new(AtomicBool::new(false));
     let body = {
         let client = client.clone();
@@ -56,17 +58,24 @@ pub(super) fn wake(client: Weak<dyn Owner>) {
 
 fn run(client: &Weak<dyn Owner>, is_stopped: &AtomicBool) {
     own_thread::mark(true);
+
     let mut has_threads = false;
     loop {
-        match has_threads {
-            true => std::thread::park(),
-            false => std::thread::park_timeout(POLL_INTERVAL),
+        if has_threads {
+            std::thread::park();
+        } else {
+            std::thread::park_timeout(POLL_INTERVAL);
         }
+
+        let Some(client) = client.upgrade() else { return };
         // Relaxed: `unpark` publishes it.
-        let client = client.upgrade().filter(|_| !is_stopped.load(Ordering::Relaxed));
-        let Some(client) = client.filter(|it| !it.is_closed()) else { return };
+        if is_stopped.load(Ordering::Relaxed) || client.is_closed() {
+            return;
+        }
+
         client.poll_control();
         last_thread::check(clock::monotonic_nanos());
+
         has_threads = client.has_threads();
         if has_threads && !client.has_blocking_framework() {
             return;
@@ -82,6 +91,7 @@ pub(super) fn stop(client: Option<&Weak<dyn Owner>>) {
     let blocked = signals::block_all();
     let stopped = Vec::from_iter(watches.lock().extract_if(.., is_meant));
     drop(blocked);
+
     for watch in stopped {
         // Relaxed: see `run`.
         watch.is_stopped.store(true, Ordering::Relaxed);

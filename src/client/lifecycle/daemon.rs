@@ -51,11 +51,13 @@ fn flush(waited_nanos: &AtomicU64) {
     clients::for_each(|client| {
         let Some(process) = client.fork_chain().running() else { return };
         let Some(flusher) = process.flusher() else { return };
+
         let start = clock::monotonic_nanos();
         // Relaxed, both: the time only bounds a wait.
         let waited = Duration::from_nanos(waited_nanos.load(Ordering::Relaxed));
         flusher.flush_before_fork(includes_network, WAIT_TIME_MAX.saturating_sub(waited));
         waited_nanos.fetch_add(clock::monotonic_nanos() - start, Ordering::Relaxed);
+
         process.registry().arena().recorder().suspend_crash_report();
     });
 }

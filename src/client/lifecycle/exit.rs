@@ -40,7 +40,7 @@ use std::time::Duration;
 
 use crate::client::lifecycle::clients::OpenClient;
 pub(crate) use crate::client::lifecycle::exit_flag::has_begun;
-use crate::client::lifecycle::exit_helper::ExitHelper;
+use crate::client::lifecycle::exit_helper::{ExitHelper, Outcome};
 use crate::client::lifecycle::process::ProcessState;
 use crate::client::lifecycle::{
     self, clients, closers, control_watch, daemon, exit_flag, failure, increment_up_to,
@@ -119,11 +119,13 @@ impl State {
         if self.is_handler_queued.load(Ordering::Relaxed) {
             return;
         }
+
         // Relaxed: as above.
         let is_repeat = self.is_handler_running.load(Ordering::Relaxed);
         if is_repeat && !increment_up_to(&self.repeats, REPEATS_MAX) {
             return;
         }
+
         // Relaxed: as above.
         if !self.is_handler_queued.swap(true, Ordering::Relaxed) {
             exit::register(at_exit);
@@ -166,6 +168,7 @@ pub(crate) fn register(client: Arc<dyn OpenClient>) {
     state();
     exit_flag::prepare();
     clock::monotonic_nanos();
+
     clients::add(&client);
     // Relaxed: the swap only elects the thread that registers the handler.
     if !HAS_HANDLER.swap(true, Ordering::Relaxed) {
@@ -175,6 +178,7 @@ pub(crate) fn register(client: Arc<dyn OpenClient>) {
     }
     exit::register_first(at_start_of_exit);
     daemon::register();
+
     let settings = client.fork_chain().settings();
     if settings.ring.recorder.is_some() {
         failure::install_hooks();
@@ -191,9 +195,11 @@ pub(crate) fn on_record(wait: impl FnOnce()) -> bool {
     if !has_begun() || own_thread::is_ours() {
         return false;
     }
+
     let state = state();
     // Relaxed, here and below: see `State`.
     state.has_late_records.store(true, Ordering::Relaxed);
+
     let role = ROLE.get();
     match role {
         Role::Exiting => {
@@ -208,18 +214,22 @@ pub(crate) fn on_record(wait: impl FnOnce()) -> bool {
             thread_end::call_at_end(Purpose::Exit, end_late_thread);
         }
     }
+
     // During a flush there is no limit, so that no thread builds up a backlog behind it.
     // Relaxed: as above.
     if state.flushes.load(Ordering::Relaxed) > 0 {
         wait();
         return true;
     }
+
     let is_other = matches!(role, Role::Other | Role::Late);
-    if WAITED.get() >= LATE_WAIT_TIME_MAX || is_other && !state.take_late_wait() {
+    let may_wait = WAITED.get() < LATE_WAIT_TIME_MAX && (!is_other || state.take_late_wait());
+    if !may_wait {
         // Relaxed: as above.
         state.has_unawaited_records.store(true, Ordering::Relaxed);
         return false;
     }
+
     let start = clock::monotonic_nanos();
     wait();
     WAITED.set(WAITED.get() + Duration::from_nanos(clock::monotonic_nanos() - start));
@@ -244,15 +254,18 @@ fn flush(
             client.warn_of_recorder();
         }
     }
+
     closers::stop();
     control_watch::stop(None);
     // Relaxed, here and below: see `State`.
     state.flushes.fetch_add(1, Ordering::Relaxed);
     state.has_late_records.store(false, Ordering::Relaxed);
     state.has_unawaited_records.store(false, Ordering::Relaxed);
+
     let requests = Vec::from_iter(clients.iter().map(|client| request_flush(client.as_ref())));
     let retiring = clients.iter().flat_map(|client| client.fork_chain().retiring());
     let retiring_requests = Vec::from_iter(retiring.filter_map(|it| Some(it.flusher()?.request())));
+
     let mut outcomes = Vec::new();
     for (client, request) in clients.iter().zip(requests) {
         let has_heir = client.fork_chain().is_opener_parent();
@@ -261,6 +274,7 @@ fn flush(
     for request in retiring_requests {
         request.wait_at_exit(false, go_on);
     }
+
     // Relaxed: as above.
     state.flushes.fetch_sub(1, Ordering::Relaxed);
     outcomes
@@ -271,8 +285,10 @@ fn request_flush(client: &dyn OpenClient) -> Option<FlushRequest> {
     client.fork_chain().start_for_orphans();
     client.fork_chain().start_for_refusals();
     client.fork_chain().leave_redo_logs();
+
     let process = client.fork_chain().running()?;
     let flusher = process.flusher().filter(|flusher| !flusher.is_stopped())?;
+
     process.mark_normal_end();
     process.registry().summarize_suppressed(true);
     if !exit::is_finalizing() {
@@ -325,32 +341,36 @@ extern "C" fn at_exit() {
 fn leave_to_helper(in_handler: InHandler) {
     reserve::avoid_malloc();
     let clients = clients::all();
+
     // Relaxed: see `State`.
     if exit::is_finalizing() && state().had_other_threads.load(Ordering::Relaxed) {
-        return warn_of_late_records(&clients);
+        warn_of_late_records(&clients);
+        return;
     }
+
     let pipelines = || clients.iter().filter_map(|client| client.fork_chain().running());
     let flushers = || pipelines().filter_map(ProcessState::flusher);
     let start = || flushers().any(|flusher| flusher.start_thread("logdrive-exit", run_as_helper));
     match state().helper.run(start) {
-        Some(true) => {}
+        Outcome::Finished => {}
         // Without background threads there are no records, and recovery removes the files.
-        None if in_handler == InHandler::Probably => {
+        Outcome::NotStarted if in_handler == InHandler::Probably => {
             exit_flag::set();
             for client in &clients {
                 client.begin_exit();
             }
         }
-        None => flush_and_end(&mut || true),
-        Some(false) => {
+        Outcome::NotStarted => flush_and_end(&mut || true),
+        Outcome::Stuck => {
             // Relaxed: see `State`.
             state().is_stuck.store(true, Ordering::Relaxed);
             for process in pipelines() {
                 process.mark_normal_end();
             }
+
             let unflushed = flushers().filter(|flusher| !flusher.flush_without_helper()).count();
-            if unflushed > 0 && clients.iter().any(|it| it.fork_chain().settings().client.warnings)
-            {
+            let has_warnings = clients.iter().any(|it| it.fork_chain().settings().client.warnings);
+            if unflushed > 0 && has_warnings {
                 let _no_other_channel = stderr::write_within(STUCK_WARNING, Duration::ZERO);
             }
         }
@@ -379,16 +399,20 @@ fn flush_and_end(go_on: &mut dyn FnMut() -> bool) {
         && thread::has_no_foreign_threads();
     // Relaxed: as above.
     state().had_other_threads.store(has_pipelines && !is_alone, Ordering::Relaxed);
+
     // The first flush comes this late only if a library's constructor has opened the first client.
     if is_finalizing && !is_alone && has_begun() {
-        return warn_of_late_records(&clients);
+        warn_of_late_records(&clients);
+        return;
     }
+
     for chain in clients.iter().map(|client| client.fork_chain()) {
         let processes = chain.retiring().chain(chain.processes());
         for pipeline in processes.filter_map(ProcessState::pipeline) {
             pipeline.telemetry().warnings.use_stderr();
         }
     }
+
     let outcomes = flush(&clients, go_on);
     if is_alone && !is_finalizing {
         // The pipelines keep their connections for the records of later exit handlers.
@@ -427,6 +451,7 @@ fn end(
             Some(outcome) if outcome.are_local_outputs_flushed => Duration::ZERO,
             Some(_) | None => continue,
         };
+
         if client.fork_chain().settings().client.warnings {
             exit::warn_of_late_records();
         }
@@ -441,14 +466,14 @@ fn warn_of_late_records(clients: &[Arc<dyn OpenClient>]) {
     if !state().has_late_records.swap(false, Ordering::Relaxed) {
         return;
     }
+
     // Relaxed: as above.
     let have_all_waited = !state().has_unawaited_records.load(Ordering::Relaxed);
     let may_have_backlog = |client: &Arc<dyn OpenClient>| {
-        let flusher = client.fork_chain().running().and_then(|process| process.flusher());
-        client.fork_chain().settings().client.warnings
-            && flusher.is_some_and(|it| {
-                !it.is_stopped() && (it.has_network_destination() || !have_all_waited)
-            })
+        let chain = client.fork_chain();
+        let Some(flusher) = chain.running().and_then(ProcessState::flusher) else { return false };
+        let may_be_behind = flusher.has_network_destination() || !have_all_waited;
+        chain.settings().client.warnings && !flusher.is_stopped() && may_be_behind
     };
     if clients.iter().any(may_have_backlog) {
         let _no_other_channel = stderr::write_within(LATE_RECORDS_WARNING, Duration::ZERO);

@@ -17,7 +17,14 @@ use crate::sys::sync::event_count::EventCount;
 const STALL_TIME: Duration = Duration::from_secs(1);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// The progress of the deputies, of which one runs at a time.
+/// How a wait for the helper thread has ended.
+pub(super) enum Outcome {
+    NotStarted,
+    Finished,
+    Stuck,
+}
+
+/// The progress of the helper threads, of which one runs at a time.
 #[derive(Default)]
 pub(super) struct ExitHelper {
     steps: AtomicU64,
@@ -27,17 +34,18 @@ pub(super) struct ExitHelper {
 
 impl ExitHelper {
     /// Calls `start`, which returns whether it has requested a helper thread, and waits for that.
-    /// Returns `None` without a helper thread, and otherwise whether it has finished.
-    pub(super) fn run(&self, start: impl FnOnce() -> bool) -> Option<bool> {
+    pub(super) fn run(&self, start: impl FnOnce() -> bool) -> Outcome {
         // Acquire: pairs with `finish`.
         let finished = || self.finished.load(Ordering::Acquire);
         // Relaxed: it only bounds the wait.
         let steps = || self.steps.load(Ordering::Relaxed);
         let now = || Moment(clock::monotonic_nanos());
+
         let earlier = finished();
         if !start() {
-            return None;
+            return Outcome::NotStarted;
         }
+
         let mut seen = steps();
         let mut moved_at = now();
         while finished() == earlier {
@@ -46,12 +54,13 @@ impl ExitHelper {
                 moved_at = now();
             }
             if now().since(moved_at) >= STALL_TIME {
-                return Some(false);
+                return Outcome::Stuck;
             }
+
             reserve::avoid_malloc();
             self.changed.wait_unless(POLL_INTERVAL, || finished() != earlier);
         }
-        Some(true)
+        Outcome::Finished
     }
 
     /// Gives a sign of life.

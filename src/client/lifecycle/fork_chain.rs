@@ -239,8 +239,10 @@ impl ForkChain {
     ) -> Result<Self, StartError> {
         let chain = Self::unstarted(settings);
         stderr::occupy_closed_streams();
+
         let create = || DirectWriter::new(chain.settings.clone(), chain.clock);
         let direct = chain.first.direct_writers.get_or_create(create);
+
         let options = StartOptions { others, ..StartOptions::new(Descriptors::Required) };
         let pipeline = Pipeline::start(direct, chain.clock, &chain.former_roots, options)?;
         chain.append(&chain.first, ProcessState::new(pipeline, direct.clone()));
@@ -395,6 +397,7 @@ impl ForkChain {
             }
             return Ok(Some(self.direct_writer_at(end)));
         }
+
         let process = self.process_for_record()?;
         let Some(writer) = process.direct_writer() else { return Ok(None) };
         writer.start_threads(|| process.registry().start());
@@ -405,14 +408,17 @@ impl ForkChain {
         if let Some(writer) = end.direct_writers.get() {
             return writer.age() < START_DELAY && !exit_flag::has_begun();
         }
+
         let mut destinations = self.settings.each_destination().iter();
-        self.settings.client.direct_writes
-            && self.opener != fork::generation()
-            && self.process().is_none()
-            && !exit_flag::has_begun()
-            && destinations.all(|it| it.local.place.is_some())
-            // A daemon has first to write the lines that its last run has left.
-            && FileView::current() == self.opener_view
+        let is_new_child = self.opener != fork::generation() && self.process().is_none();
+        let writes_all_lines =
+            self.settings.client.direct_writes && destinations.all(|it| it.local.place.is_some());
+        if !is_new_child || !writes_all_lines || exit_flag::has_begun() {
+            return false;
+        }
+
+        // A daemon has first to write the lines that its last run has left.
+        FileView::current() == self.opener_view
     }
 
     fn direct_writer_at<'a>(&self, end: &'a Link) -> &'a Arc<DirectWriter> {
@@ -435,8 +441,9 @@ impl ForkChain {
     pub(super) fn leave_redo_logs(&self) {
         let Err(end) = self.find_running() else { return };
         let has_children = self.process().is_none() && fork_count::has_forked();
-        if self.settings.client.direct_writes && has_children || end.direct_writers.get().is_some()
-        {
+        let may_children_have_written = self.settings.client.direct_writes && has_children;
+        let has_written = end.direct_writers.get().is_some();
+        if may_children_have_written || has_written {
             self.direct_writer_at(end).leave_redo_logs();
         }
     }
@@ -449,11 +456,15 @@ impl ForkChain {
         if !fork_count::has_forked() || now.0 < self.children_due_at.load(Ordering::Relaxed) {
             return;
         }
+
         // Relaxed: as above.
         self.children_due_at.store(now.after(CHILDREN_INTERVAL).0, Ordering::Relaxed);
+
         match self.running().and_then(ProcessState::pipeline) {
             Some(pipeline) => pipeline.request_recovery(),
-            None if !self.is_closed() && self.has_orphans() => _ = self.start_now(),
+            None if !self.is_closed() && self.has_orphans() => {
+                let _stay_stored = self.start_now();
+            }
             None => {}
         }
     }
@@ -610,15 +621,16 @@ impl ForkChain {
     /// left records. A server that only forks workers is the last one who can deliver them, or warn
     /// that nobody will.
     pub(super) fn start_for_orphans(&self) {
+        let is_opener = self.opener == fork::generation();
+        if !is_opener || self.is_closed() || self.process().is_some() {
+            return;
+        }
+
         let must_warn = || {
             self.settings.client.warnings
                 && !survey::warnings(&self.settings, &self.former_roots).is_empty()
         };
-        if self.opener == fork::generation()
-            && !self.is_closed()
-            && self.process().is_none()
-            && (self.has_orphans() || must_warn())
-        {
+        if self.has_orphans() || must_warn() {
             let _stay_stored = self.start_now();
         }
     }
@@ -642,10 +654,12 @@ impl ForkChain {
     /// many.
     pub(crate) fn stream(&self, topic: &str) -> Option<StreamId> {
         let stream = self.topics.add(topic)?;
+
         // SeqCst: pairs with the exchange in `start_at`. Either the starting thread sees the topic,
         // or this thread sees its lock.
         fence(Ordering::SeqCst);
         self.await_start(self.end());
+
         if let Some(process) = self.running().filter(|_| !self.is_closed()) {
             process.add_streams(&self.topics);
         }
@@ -673,6 +687,7 @@ impl ForkChain {
             let deadline = deadline.unwrap_or_else(|| self.wait_for_local_outputs(process));
             is_drained = process.stop(deadline);
         }
+
         self.leave_redo_logs();
         if let Some(writer) = self.writer_without_pipeline() {
             writer.close();
@@ -680,6 +695,7 @@ impl ForkChain {
         if let Some(mut locks) = self.open_locks.try_lock() {
             locks.clear();
         }
+
         // Release: publishes the final statistics and warnings.
         self.has_stopped.store(true, Ordering::Release);
         is_drained
@@ -753,16 +769,20 @@ impl ForkChain {
         if self.is_closed() {
             return Err(Code::Closed);
         }
+
         // A client that has not started has no identity yet.
         let Some(old) = self.find_running().ok().filter(|it| it.process.flusher().is_some()) else {
             return Ok(());
         };
+
         let _held = cancel::hold_off();
         let options = StartOptions::new(Descriptors::Required);
         let new = self.start_at(&old.next, options).map_err(|_| Code::Starting)?;
         old.set_owner(fork::generation() | RETIRED);
+
         // Streams may have been added to the old pipeline meanwhile.
         new.add_streams(&self.topics);
+
         let deadline = self.settings.client.close_deadline;
         let _rest_is_recovered = old.process.stop(deadline);
         if self.is_closed() {
@@ -784,6 +804,7 @@ impl ForkChain {
             }
             end = &node.next;
         }
+
         let snapshot = latest.and_then(|(_, node)| Some(node.process.pipeline()?.snapshot()));
         let mut snapshot = snapshot.unwrap_or_else(|| self.stats_without_pipeline(0));
         if let Some((link, _)) = latest {
@@ -793,6 +814,7 @@ impl ForkChain {
             let missing = count.saturating_sub(known.map_or(0, |(_, count)| *count));
             add_count(&mut snapshot.refused, reason.name(), missing);
         }
+
         for (reason, count) in end.refusals() {
             add_count(&mut snapshot.refused, reason.name(), count);
         }
@@ -841,9 +863,11 @@ impl ForkChain {
         // A daemon's last lines are where the opening could not see them, and root may be about to
         // lose access to its own.
         let view = FileView::current();
+        let has_moved = view != self.opener_view;
+        let may_drop_root = view.user == 0 && !exit_flag::has_begun();
         if let Some(flusher) = process.flusher()
             && self.has_threads()
-            && (view != self.opener_view || view.user == 0 && !exit_flag::has_begun())
+            && (has_moved || may_drop_root)
         {
             flusher.wait_for_orphans();
         }
@@ -901,15 +925,18 @@ impl ForkChain {
                 .compare_exchange(holder, generation, Ordering::SeqCst, Ordering::Relaxed)
                 .is_ok();
         }
+
         if !has_lock {
             self.await_start(end);
             return end.node.get().map(|node| &node.process).ok_or(Code::Starting.into());
         }
+
         // Another thread may have appended the node since the caller checked.
         let started = match end.node.get() {
             Some(node) => Ok(&node.process),
             None => self.start_pipeline(end, options),
         };
+
         // Release: pairs with the exchange above, and with `await_start`.
         end.started_by.store(0, Ordering::Release);
         started

@@ -153,6 +153,7 @@ impl ProcessState {
     pub(super) fn stop(&self, deadline: Duration) -> bool {
         self.registry.close();
         self.mark_normal_end();
+
         // The lock is released before waiting.
         let stopping = self.pipeline().and_then(|mut pipeline| {
             if !deadline.is_zero() {

@@ -59,6 +59,7 @@ pub(crate) fn is_in_handler() -> bool {
     if slow_until == 0 {
         return false;
     }
+
     let handler = signal_handlers::on_this_thread();
     let is_overdue = handler == Handler::None && clock::monotonic_nanos() > slow_until;
     if handler == Handler::Left || is_overdue {
@@ -77,6 +78,7 @@ fn begin_handler() {
     if own_thread::is_ours() {
         return;
     }
+
     clients::for_each(|client| {
         if let Some(process) = client.fork_chain().running() {
             process.registry().arena().recorder().resume_crash_report();
@@ -97,6 +99,7 @@ fn end_handler() {
     if SLOW_UNTIL.swap(0, Ordering::Relaxed) == 0 {
         return;
     }
+
     clients::for_each(|client| {
         if client.fork_chain().settings().client.flush_on_signal {
             client.cancel_exit();

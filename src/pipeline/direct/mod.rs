@@ -80,7 +80,8 @@ impl UnwindSafe for DirectWriter {}
 impl RefUnwindSafe for DirectWriter {}
 
 impl DirectWriter {
-    /// Opens nothing yet. The encoders are created here, because a call's stack may be small.
+    /// Opens nothing yet. The encoders are created here, because a call's stack may be small. For
+    /// the same reason it is not inlined.
     #[inline(never)]
     pub(crate) fn new(settings: Arc<Settings>, clock: Clock) -> Arc<Self> {
         let mut outputs = Vec::new();
@@ -304,7 +305,8 @@ fn unnumbered(clock: &Clock) -> Ticket {
     }
 }
 
-/// Returns `None` for settings that the start of the pipeline will reject.
+/// Returns `None` for settings that the start of the pipeline will reject. It is not inlined, so
+/// that an encoder is on the application's stack only while it is built.
 #[inline(never)]
 fn new_encoder(settings: &Arc<Settings>, local: &LocalOutput) -> Option<Box<Encoder>> {
     let pid = Some(std::process::id());

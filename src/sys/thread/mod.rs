@@ -159,6 +159,7 @@ pub(crate) fn start<T: Send + 'static>(
     body: impl FnOnce() -> T + Send + 'static,
 ) -> io::Result<Thread<T>> {
     super::module::pin();
+
     let end = Mutex::new(Completion { is_finished: false, result: None });
     let shared = Arc::new(JoinState { end, ended: Condvar::default(), handle: OnceLock::new() });
     let theirs = shared.clone();
@@ -168,11 +169,13 @@ pub(crate) fn start<T: Send + 'static>(
         let _first = theirs.handle.set(std::thread::current());
         // SeqCst: pairs with the fence in `unpark`.
         fence(Ordering::SeqCst);
+
         let _completion = CompletionGuard(&theirs);
         let _counted = counted;
         let result = body();
         theirs.end.lock().result = Some(result);
     };
+
     let name = CString::new(&name.as_bytes()[..name.len().min(NAME_BYTES_MAX)])?;
     let start = Box::new(Start { name, body: Box::new(body) });
     // The scheduling attributes are optional, so retry without them if they are refused.
@@ -193,6 +196,7 @@ fn set_scheduling(attributes: *mut libc::pthread_attr_t) {
             libc::pthread_attr_setschedparam(attributes, &std::mem::zeroed());
         }
     }
+
     #[cfg(target_env = "gnu")]
     if let Some(cores) = main_affinity() {
         // SAFETY: the attributes are initialised; the set is copied.
@@ -237,12 +241,14 @@ fn create(
     if code != 0 {
         return Err((start, io::Error::from_raw_os_error(code)));
     }
+
     set(attributes.as_mut_ptr());
     let stack_bytes = STACK_BYTES
         + super::module::thread_local_bytes()
         + crate::sys::memory::sanitizers::extra_stack_bytes();
     // SAFETY: the attributes are initialised. If the size is refused, the default stays.
     unsafe { libc::pthread_attr_setstacksize(attributes.as_mut_ptr(), stack_bytes) };
+
     let argument = Box::into_raw(start);
     let mut id = MaybeUninit::uninit();
     // SAFETY: `id` has room, the attributes are initialised; `enter` owns the argument if this
@@ -252,6 +258,7 @@ fn create(
     };
     // SAFETY: initialised above, and not used again.
     unsafe { libc::pthread_attr_destroy(attributes.as_mut_ptr()) };
+
     if code != 0 {
         // SAFETY: the pointer came from `into_raw` above, and no thread has received it.
         let start = unsafe { Box::from_raw(argument) };

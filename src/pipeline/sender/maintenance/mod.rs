@@ -67,16 +67,19 @@ impl Maintenance {
         if occasion == Occasion::Routine {
             return;
         }
+
         let blocked = router.blocked(cx);
         self.update_loads(cx, router, &blocked);
         let eviction = self.decide_space(cx, occasion).eviction;
         if eviction == Eviction::None {
             return;
         }
+
         if !deferral::compress_any(cx) {
             router.requeue_unsent(cx);
             quota::apply(&mut cx.backlog, &eviction);
         }
+
         // What the batcher has seen meanwhile is outdated. It asks again if it still has no room.
         self.mailbox.take_occasion();
     }
@@ -89,10 +92,12 @@ impl Maintenance {
         reporter: &mut Reporter,
     ) {
         self.deferral.maintain(cx);
+
         reporter.journal_losses(cx);
         if let Some(writer) = &mut self.journal_writer {
             writer.maintain(cx, &self.mailbox);
         }
+
         self.remove_drained(cx, router, reporter);
         let compaction = self.decide_space(cx, Occasion::Routine).compaction;
         cx.backlog.rotate(|reader| {
@@ -104,6 +109,7 @@ impl Maintenance {
         if let Some(at) = self.compactor.run(cx.now, &mut cx.backlog, delivered_bytes, compaction) {
             cx.wake_by(at);
         }
+
         if cx.backlog.own().reader.compactor().take_replaced_in_use() {
             // The window may have borrowed frames of the old file, which would stay mapped.
             router.requeue_unsent(cx);
