@@ -733,8 +733,9 @@ impl Client {
     ///
     /// # Errors
     ///
-    /// `Io` if the client cannot start or a log file cannot be opened, `Starting` if no thread can
-    /// be created, or `Closed`.
+    /// `Io` if the client cannot start, a log file cannot be opened, or this process cannot use the
+    /// directories that make its records durable. `Starting` if no thread can be created, or
+    /// `Closed`.
     pub fn reopen(&self) -> Result<(), Error> {
         self.fork_chain().reopen()
     }

@@ -146,6 +146,45 @@ fn records_from_before_and_after_setuid_survive_a_kill_and_an_outage() {
     }
 }
 
+/// Root creates the missing directory, and so owns it.
+#[test]
+fn records_outlast_the_process_if_the_new_user_may_not_write_to_the_spool_dir() {
+    let host = Host::new();
+    let url = format!("{}&spool.dir={}", host.url(), host.path("missing").display());
+    let open = || {
+        let client = Client::open(&url).unwrap();
+        become_user();
+        let error = client.reopen().unwrap_err().to_string();
+        assert!(error.contains("spool.dir=") && error.contains("user 65534"), "{error}");
+        client
+    };
+    wait_for(fork(|| {
+        let client = open();
+        log_numbered(&client, "in an outage");
+        client.close(Duration::from_millis(500)).is_err()
+    }));
+
+    let _receiver = host.start_receiver();
+    wait_for(fork(|| open().close(TIMEOUT).unwrap().lost_total() == 0));
+    assert_eq!(host.received(), Vec::from_iter(numbered("in an outage")));
+    verify(&[host.path("store")]);
+}
+
+#[test]
+fn a_reopen_fails_in_a_jail_without_a_directory_for_the_rings() {
+    let host = Host::new();
+    let jail = host.path("jail");
+    fs::create_dir(&jail).unwrap();
+    wait_for(fork(|| {
+        let client = Client::open(&host.url()).unwrap();
+        std::os::unix::fs::chroot(&jail).unwrap();
+        become_user();
+        let error = client.reopen().unwrap_err().to_string();
+        assert!(error.contains("ring.dir=") && error.contains("user 65534"), "{error}");
+        client.log(Severity::Info, "still accepted").is_ok()
+    }));
+}
+
 #[test]
 fn clean_restarts_report_no_loss_even_after_a_reboot() {
     let host = Host::new();

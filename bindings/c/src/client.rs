@@ -199,8 +199,8 @@ pub extern "C" fn logdrive_dump(client: *mut ClientHandle) -> i32 {
 /// follow even if they may not open them.
 ///
 /// It waits up to a second for the last lines of crashed processes, but never for a server. It is
-/// not async-signal-safe. On failure, `error` (optional) receives the reason, and the client stays
-/// open.
+/// not async-signal-safe. It also fails if this process cannot use the directories that make its
+/// records durable. On failure, `error` (optional) receives the reason, and the client stays open.
 ///
 /// # Safety
 /// `error` has `error_size` bytes.

@@ -422,8 +422,10 @@ impl ForkChain {
     }
 
     fn direct_writer_at<'a>(&self, end: &'a Link) -> &'a Arc<DirectWriter> {
-        let create = || DirectWriter::new(self.settings.with_current_streams(), self.clock);
-        end.direct_writers.get_or_create(create)
+        end.direct_writers.get_or_create(|| {
+            let settings = slots::with_usable_spool_dir(self.settings.with_current_streams());
+            DirectWriter::new(settings, self.clock)
+        })
     }
 
     /// Returns the outputs to which this process writes without a pipeline.
@@ -546,7 +548,15 @@ impl ForkChain {
         }
 
         let process = self.running().ok_or(Code::Closed)?;
-        process.reopen()
+        process.reopen()?;
+
+        // The client works without its directories, but a daemon's warnings often go nowhere.
+        if !self.settings.client.is_in_memory {
+            for destination in self.settings.each_destination() {
+                slots::check_usable(destination).map_err(|it| Error::caused_by(Code::Io, it))?;
+            }
+        }
+        Ok(())
     }
 
     /// Called by the batcher of the running pipeline. Replaces that if it is outdated, and

@@ -61,7 +61,10 @@ pub(crate) use listing::denied_directory;
 pub(crate) use location::Location;
 pub(crate) use loss_files::FIRST_REPORTED_SUBJECT;
 pub(crate) use program::Program;
-pub(crate) use roots::{check_chosen, count_beside, default_root, ring_dir_of, root_above};
+pub(crate) use roots::{
+    check_chosen, check_usable, count_beside, default_root, ring_dir_of, root_above,
+    with_usable_spool_dir,
+};
 pub(crate) use scan_throttle::{ScanThrottle, claim_warning};
 pub(crate) use slot::{Slot, is_made};
 pub(crate) use slot_dirs::{SlotDirs, has_orphans, may_create_rings};

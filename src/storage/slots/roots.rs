@@ -3,6 +3,7 @@
 use std::ffi::OsStr;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::{fs, io};
 
 use crate::config::Settings;
@@ -17,12 +18,48 @@ use crate::sys::process;
 /// Returns `ring.dir`, unless the process has become a user who may not write there. The default
 /// directory then takes its place, because rings in private memory would end with the process.
 pub(crate) fn ring_dir_of(settings: &Settings) -> Option<&Path> {
-    let dir = settings.ring.dir.as_deref()?;
+    settings.ring.dir.as_deref().filter(|dir| !is_denied_to_new_user(dir, settings))
+}
+
+/// Returns `settings` without a `spool.dir` to which the process has lost access by changing its
+/// user, and with a warning of that. A spool beside the rings at least outlasts the process.
+pub(crate) fn with_usable_spool_dir(settings: Arc<Settings>) -> Arc<Settings> {
+    let denied = settings.spool.dir.as_deref().filter(|dir| is_denied_to_new_user(dir, &settings));
+    let Some(denied) = denied else { return settings };
+
+    let mut usable = Settings::clone(&settings);
+    usable.spool.dir = None;
+    for destination in &mut usable.destinations {
+        if destination.spool.dir.as_deref() == Some(denied) {
+            Arc::make_mut(destination).spool.dir = None;
+        }
+    }
+
+    usable.client.ignored_variables.push(format!(
+        "user {} may not write to spool.dir={}, so a reboot would lose waiting records; make that \
+         user its owner",
+        file::effective_user(),
+        denied.display()
+    ));
+    Arc::new(usable)
+}
+
+fn is_denied_to_new_user(root: &Path, settings: &Settings) -> bool {
     let service = &settings.service;
-    let is_denied = |error: io::Error| error.kind() == io::ErrorKind::PermissionDenied;
-    let is_closed = file::effective_user() != service.opener
-        && file::check_creatable(&dir.join(&service.name)).is_err_and(is_denied);
-    (!is_closed).then_some(dir)
+    if file::effective_user() == service.opener {
+        return false;
+    }
+
+    let checked = file::check_creatable(&root.join(&service.name));
+    checked.is_err_and(|error| error.kind() == io::ErrorKind::PermissionDenied)
+}
+
+/// Checks that the present user can create the slots of a destination, below the present root
+/// directory.
+pub(crate) fn check_usable(settings: &Settings) -> Result<(), SlotError> {
+    let ring = ring_dir_of(settings).map_or_else(default_root, Path::to_owned);
+    let dirs = [("spool.dir", settings.spool.dir.as_deref()), ("ring.dir", Some(ring.as_path()))];
+    check_chosen(dirs, &settings.client.name)
 }
 
 /// Checks that the directory of the application `name` can be created in each configured directory.

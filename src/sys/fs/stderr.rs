@@ -1,8 +1,8 @@
 //! Writes to the application's standard error.
 //!
 //! A daemon may close descriptor 2, and its next file or socket then gets that number. No call can
-//! tell that from a redirection, so a descriptor that has changed since a client was opened must
-//! look like a log.
+//! tell that from a redirection, so a descriptor that has changed since the library was loaded must
+//! look like a log. The test is stricter for a change after the last client was opened.
 
 use std::fs::File;
 use std::io::{self, Write};
@@ -13,9 +13,28 @@ use std::time::Duration;
 
 use crate::sys::fs::stream;
 
-/// A hash of the device and inode that standard error referred to when a client was last opened, or
-/// 0 before that.
-static AT_OPEN: AtomicU32 = AtomicU32::new(0);
+/// A hash of the device and inode of the file that is known to be standard error, or 0 if none is
+/// known.
+static KNOWN: AtomicU32 = AtomicU32::new(0);
+/// Stands for the hash of a closed descriptor.
+const CLOSED: u32 = u32::MAX;
+
+// SAFETY: the loader calls each pointer in this section before `main`, and the function needs no
+// runtime: it makes one system call and one atomic store.
+#[cfg(all(target_os = "linux", not(miri)))]
+#[unsafe(link_section = ".init_array")]
+#[used]
+static AT_LOAD: extern "C" fn() = {
+    extern "C" fn note_at_load() {
+        // Relaxed: publishes nothing else.
+        KNOWN.store(fingerprint(), Ordering::Relaxed);
+    }
+    note_at_load
+};
+
+fn fingerprint() -> u32 {
+    stream::fingerprint(libc::STDERR_FILENO).unwrap_or(CLOSED)
+}
 
 /// Opens `/dev/null` in place of standard input, output or error if they are closed. Otherwise one
 /// of our files would get that descriptor number, and the application would print into the file or
@@ -28,14 +47,14 @@ pub(crate) fn occupy_closed_streams() {
     }
 }
 
-/// Records which file standard error refers to, for `write` to check. A daemon's reload does not
-/// make one of its data files pass for it.
+/// Records which file standard error refers to, for `write` to check. Opening a client does not
+/// make a data file or a socket pass for it.
 pub(crate) fn note_at_open() {
-    let current = stream::fingerprint(libc::STDERR_FILENO).unwrap_or(0);
+    let current = fingerprint();
     // Relaxed, both: publishes nothing else.
-    let earlier = AT_OPEN.load(Ordering::Relaxed);
-    if earlier == 0 || earlier != current && !is_input_reused() {
-        AT_OPEN.store(current, Ordering::Relaxed);
+    let known = KNOWN.load(Ordering::Relaxed);
+    if known == 0 || known != current && is_redirected(FileTest::WriteOnly) {
+        KNOWN.store(current, Ordering::Relaxed);
     }
 }
 
@@ -45,9 +64,8 @@ pub(crate) fn note_at_open() {
 /// Fails with `EBADF` if descriptor 2 seems to have been closed and reused.
 pub(crate) fn write(bytes: &[u8]) -> io::Result<()> {
     // Relaxed: publishes nothing else.
-    let at_open = AT_OPEN.load(Ordering::Relaxed);
-    let current = stream::fingerprint(libc::STDERR_FILENO);
-    if at_open != 0 && current != Some(at_open) && !is_redirected() {
+    let known = KNOWN.load(Ordering::Relaxed);
+    if known != 0 && known != fingerprint() && !is_redirected(FileTest::Appending) {
         return Err(io::Error::from_raw_os_error(libc::EBADF));
     }
     stream::borrow(libc::STDERR_FILENO).write_all(bytes)
@@ -59,8 +77,16 @@ pub fn write_within(text: &str, timeout: Duration) -> io::Result<()> {
     stream::write_when_ready(libc::STDERR_FILENO, text.as_bytes(), timeout, write)
 }
 
+/// How a regular file must be open to count as a log, unless it is standard output too.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum FileTest {
+    Appending,
+    /// Appending or write-only. Programs call `freopen` with mode "w" at their start.
+    WriteOnly,
+}
+
 /// Returns whether descriptor 2 looks as if the application had redirected it to a log.
-fn is_redirected() -> bool {
+fn is_redirected(test: FileTest) -> bool {
     let Ok(metadata) = stream::borrow(libc::STDERR_FILENO).metadata() else { return false };
     // `dup2` clears this flag.
     let was_opened_in_place = flags(libc::STDERR_FILENO, libc::F_GETFD) & libc::FD_CLOEXEC != 0;
@@ -73,8 +99,13 @@ fn is_redirected() -> bool {
         return kind.is_char_device() || kind.is_fifo();
     }
 
-    let appends = flags(libc::STDERR_FILENO, libc::F_GETFL) & libc::O_APPEND != 0;
-    appends || stream::fingerprint(libc::STDERR_FILENO) == stream::fingerprint(libc::STDOUT_FILENO)
+    let status = flags(libc::STDERR_FILENO, libc::F_GETFL);
+    let appends = status & libc::O_APPEND != 0;
+    let is_write_only = status & libc::O_ACCMODE == libc::O_WRONLY;
+    if appends || test == FileTest::WriteOnly && is_write_only {
+        return true;
+    }
+    stream::fingerprint(libc::STDOUT_FILENO) == Some(fingerprint())
 }
 
 /// Returns whether descriptor 0 is a file that is open for writing. A program that has closed its

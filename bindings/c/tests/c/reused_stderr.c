@@ -1,4 +1,4 @@
-/* Usage: reused_stderr URL DIRECTORY file|journal|socket|reload|log
+/* Usage: reused_stderr URL DIRECTORY file|journal|socket|reload|log|early_file|early_log
  * Replaces descriptor 2 with DIRECTORY/third or a socket, and has a warning issued. Prints how many
  * bytes have arrived there. */
 #include <fcntl.h>
@@ -20,6 +20,13 @@ int main(int count, char **arguments) {
   CHECK(count == 4 && chdir(arguments[2]) == 0);
   const char *way = arguments[3];
   const int out = dup(1);
+
+  if (strcmp(way, "early_file") == 0) {
+    close(2);
+    CHECK(open("third", O_RDWR | O_CREAT, 0600) == 2);
+  } else if (strcmp(way, "early_log") == 0) {
+    CHECK(freopen("third", "w", stderr) != NULL);
+  }
   CHECK_CODE(logdrive_open_url(arguments[1], &client, NULL, 0), LOGDRIVE_OK);
 
   if (strcmp(way, "log") == 0) {
@@ -27,7 +34,7 @@ int main(int count, char **arguments) {
   } else if (strcmp(way, "socket") == 0) {
     close(2);
     CHECK(socketpair(AF_UNIX, SOCK_STREAM, 0, ends) == 0 && ends[0] == 2);
-  } else {
+  } else if (strncmp(way, "early", 5) != 0) {
     const int append = strcmp(way, "journal") == 0 ? O_APPEND : 0;
     close(0), close(1), close(2);
     CHECK(creat("first", 0600) == 0 && creat("second", 0600) == 1);
