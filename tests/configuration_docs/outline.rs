@@ -91,7 +91,7 @@ a URL apply to any URL, and such a credential also keeps the replaced URL's user
 
 * Sizes are bytes, or use `KiB` to `TiB` (also `Ki` to `Ti`) or the decimal `KB` to `TB`.
 * Durations use `us`, `ms`, `s`, `m`, `h`, `d` or `w`, as in `1h30m`. Only `0` needs no unit.
-* A relative path is resolved when the client opens.
+* A relative path is resolved when the client opens, and that of a `file://` URL when the URL is set.
 * Units, choices and booleans are case-insensitive. Fractions such as `1.5MiB` are allowed.
 * In TOML, quote `"codec.level"` and `"lanes.max"` if you also set `codec` or `lanes`.
 "#;

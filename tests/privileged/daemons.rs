@@ -227,6 +227,7 @@ fn a_flush_and_a_close_cover_the_records_of_root() {
 fn roots_run_ends_by_itself_after_an_outage_and_leaves_no_marker() {
     let host = Host::new();
     let is_ready = host.path("spool/ready");
+    let may_crash = host.path("spool/crash");
     let daemon = fork(|| {
         let client = Client::open(&format!("{}&warnings=false", host.url())).unwrap();
         client.info("as root");
@@ -238,14 +239,17 @@ fn roots_run_ends_by_itself_after_an_outage_and_leaves_no_marker() {
         File::create(&is_ready).unwrap();
         until("root's threads have ended", || threads() <= threads_of_one_run);
         assert_eq!(client.stats().spool_memory_entries, 0);
+        until("the marker is checked", || may_crash.exists());
         crash()
     });
     until("the daemon has dropped its privileges", || is_ready.exists());
     let _receiver = host.start_receiver();
-    assert_eq!(status_of(daemon), libc::SIGKILL);
 
+    // Only an empty marker shows no loss, and only root may read it.
+    until("root's marker is empty", || host.marker_sizes(0).iter().all(|size| *size == 0));
+    File::create(&may_crash).unwrap();
+    assert_eq!(status_of(daemon), libc::SIGKILL);
     assert_eq!(host.received(), ["as root"]);
-    assert_eq!(host.marker_sizes(0).iter().sum::<u64>(), 0, "only an empty marker shows no loss");
 }
 
 #[test]

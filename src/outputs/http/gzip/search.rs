@@ -43,6 +43,8 @@ impl Search {
     }
 
     /// Looks up a seed of `SEED_BYTES` at every `STEP` bytes.
+    ///
+    /// It is not inlined, so that its three instances are optimized and profiled separately.
     #[inline(never)]
     fn fill_with<const SEED_BYTES: usize, const STEP: usize>(
         &mut self,
