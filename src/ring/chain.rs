@@ -5,6 +5,7 @@ use crate::ring::arena::Arena;
 use crate::ring::layout;
 use crate::ring::position::SingleWriterAtomic;
 use crate::ring::slice::Damaged;
+use crate::sys::memory::link::Link;
 
 /// The number of a ring's positions in each chunk.
 pub(super) const PAYLOAD: u64 = layout::CHUNK_PAYLOAD_BYTES as u64;
@@ -58,21 +59,20 @@ impl Chain<'_> {
     pub(super) fn first(self) -> Result<Chunk, Damaged> {
         let head = self.arena.ring_word(self.ring, layout::RING_HEAD_CHUNK_AT).load_own();
         let first = self.arena.ring_word(self.ring, layout::RING_FIRST_CHUNK_AT);
-        self.checked(if head == 0 { first.load_acquire() } else { head })
+        self.checked(Link(if head == Link::<u64>::NONE.0 { first.load_acquire() } else { head }))
     }
 
     /// Returns the chunk that follows `chunk`. It must have the next ordinal, which rules out
     /// cycles in a corrupt arena.
     pub(super) fn after(self, chunk: Chunk) -> Result<Chunk, Damaged> {
         let link = self.arena.chunk_word(chunk.index, layout::CHUNK_NEXT_AT).load_acquire();
-        let next = self.checked(link)?;
+        let next = self.checked(Link(link))?;
         if chunk.ordinal.checked_add(1) == Some(next.ordinal) { Ok(next) } else { Err(Damaged) }
     }
 
-    /// Checks that `link`, a chunk index plus 1, refers to a chunk that the ring owns.
-    fn checked(self, link: u64) -> Result<Chunk, Damaged> {
-        let index =
-            link.checked_sub(1).and_then(|index| u32::try_from(index).ok()).ok_or(Damaged)?;
+    /// Checks that `link` refers to a chunk that the ring owns.
+    fn checked(self, link: Link<u64>) -> Result<Chunk, Damaged> {
+        let index = link.index().and_then(|index| u32::try_from(index).ok()).ok_or(Damaged)?;
         if index >= self.arena.description().chunk_count {
             return Err(Damaged);
         }

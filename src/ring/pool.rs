@@ -7,6 +7,7 @@
 
 use crate::primitives::sync::{AtomicU32, AtomicU64, Ordering};
 use crate::ring::layout;
+use crate::sys::memory::link::Link;
 use crate::sys::memory::prefetch;
 
 /// The number of bits for a chunk index or a number of chunks. Each stack of free chunks packs one
@@ -29,19 +30,19 @@ pub(crate) struct ChunkPool {
     /// during its allocation, which may fail.
     backed: AtomicU32,
     /// The links of the `warm` and `cold` stacks, indexed by chunk. For a free chunk, the element
-    /// is the index plus 1 of the next chunk down in its stack, or 0 at the bottom.
+    /// is the [`Link`] to the next chunk down in its stack.
     below: Box<[AtomicU32]>,
 }
 
-/// The head of a stack. From the lowest bit, it holds the top chunk's index + 1 (0 if empty), the
-/// stack's length, and a tag. The tag changes with every update, which prevents the ABA problem.
+/// The head of a stack. From the lowest bit, it holds the [`Link`] to the top chunk, the stack's
+/// length, and a tag. The tag changes with every update, which prevents the ABA problem.
 #[derive(Clone, Copy)]
 struct Top(u64);
 
 impl Top {
     #[inline]
     fn chunk(self) -> Option<u32> {
-        ((self.0 & COUNT_MASK) as u32).checked_sub(1)
+        Link((self.0 & COUNT_MASK) as u32).index()
     }
 
     fn free(self) -> u32 {
@@ -49,11 +50,10 @@ impl Top {
     }
 
     /// Returns the stack's new head after a push or pop, with the ABA tag incremented. `free` is
-    /// the new length of the stack. `link` is 0 if the stack is now empty, and otherwise the index
-    /// of its top chunk plus 1.
-    fn followed_by(self, link: u32, free: u32) -> Self {
+    /// the new length of the stack. `link` leads to its top chunk, if it has any.
+    fn followed_by(self, link: Link<u32>, free: u32) -> Self {
         let tag = (self.0 >> (2 * COUNT_BITS)).wrapping_add(1);
-        Self(tag << (2 * COUNT_BITS) | u64::from(free) << COUNT_BITS | u64::from(link))
+        Self(tag << (2 * COUNT_BITS) | u64::from(free) << COUNT_BITS | u64::from(link.0))
     }
 }
 
@@ -61,13 +61,13 @@ impl ChunkPool {
     /// Creates a pool in which the chunks `0..count` are all free and not yet backed by memory.
     /// Chunk 0 is handed out first. `count` must not exceed [`layout::CHUNKS_MAX`].
     pub(crate) fn new(count: u32) -> Self {
-        let below = |chunk| if chunk + 1 < count { chunk + 2 } else { 0 };
+        let link_to = |chunk: u32| if chunk < count { Link::to(chunk) } else { Link::NONE };
         Self {
             warm: AtomicU64::new(0),
-            cold: AtomicU64::new(Top(0).followed_by(count.min(1), count).0),
+            cold: AtomicU64::new(Top(0).followed_by(link_to(0), count).0),
             exhausted: AtomicU32::new(0),
             backed: AtomicU32::new(0),
-            below: (0..count).map(|chunk| AtomicU32::new(below(chunk))).collect(),
+            below: (0..count).map(|chunk| AtomicU32::new(link_to(chunk + 1).0)).collect(),
         }
     }
 
@@ -193,7 +193,7 @@ impl ChunkPool {
             }
 
             // Relaxed: published by the `push` whose `top` was acquired; a stale one fails below.
-            let below = self.below[chunk as usize].load(Ordering::Relaxed);
+            let below = Link(self.below[chunk as usize].load(Ordering::Relaxed));
             let next = top.followed_by(below, top.free() - 1);
             // AcqRel/Acquire: as above, and publishes the rest of the stack to the next taker.
             match stack.compare_exchange_weak(top.0, next.0, Ordering::AcqRel, Ordering::Acquire) {
@@ -207,10 +207,10 @@ impl ChunkPool {
         // Relaxed: the exchange below publishes or retries.
         let mut top = Top(stack.load(Ordering::Relaxed));
         loop {
-            let link = top.chunk().map_or(0, |below| below + 1);
+            let link = top.chunk().map_or(Link::NONE, Link::to);
             // Relaxed: published by the release of the exchange below.
-            self.below[chunk as usize].store(link, Ordering::Relaxed);
-            let next = top.followed_by(chunk + 1, top.free() + 1);
+            self.below[chunk as usize].store(link.0, Ordering::Relaxed);
+            let next = top.followed_by(Link::to(chunk), top.free() + 1);
             // Release: pairs with the acquire in `pop`. AcqRel keeps the release sequence.
             match stack.compare_exchange_weak(top.0, next.0, Ordering::AcqRel, Ordering::Relaxed) {
                 Ok(_) => return,

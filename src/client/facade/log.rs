@@ -62,19 +62,25 @@ fn follow_overrides(client: &Client) {
         // Relaxed: as above.
         raised_to.store(level as usize, Ordering::Relaxed);
         if level > own {
-            OWN_MAX_LEVEL.store(own as usize + 1, Ordering::Relaxed);
+            set_own_max_level(Some(own));
         }
         ::log::set_max_level(level);
         if level == own {
-            // Relaxed: as above.
-            OWN_MAX_LEVEL.store(0, Ordering::Relaxed);
+            set_own_max_level(None);
         }
     }));
 }
 
+fn set_own_max_level(level: Option<LevelFilter>) {
+    let level_plus_one = level.map_or(0, |level| level as usize + 1);
+    // Relaxed: see `follow_overrides`.
+    OWN_MAX_LEVEL.store(level_plus_one, Ordering::Relaxed);
+}
+
 fn own_max_level() -> Option<LevelFilter> {
     // Relaxed: see `follow_overrides`.
-    LevelFilter::iter().nth(OWN_MAX_LEVEL.load(Ordering::Relaxed).checked_sub(1)?)
+    let level_plus_one = OWN_MAX_LEVEL.load(Ordering::Relaxed);
+    LevelFilter::iter().nth(level_plus_one.checked_sub(1)?)
 }
 
 fn threshold(filter: LevelFilter) -> Threshold {

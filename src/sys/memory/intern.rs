@@ -6,6 +6,7 @@
 use std::cell::UnsafeCell;
 use std::sync::atomic::{AtomicU16, Ordering};
 
+use crate::sys::memory::link::Link;
 use crate::sys::signal::signals;
 
 /// The size of the units in which an `Interner` allocates its storage. Each string starts at a unit
@@ -21,8 +22,7 @@ pub(crate) struct Interner<const UNITS: usize> {
     /// For each storage unit, the length in bytes of the string that starts there. It is 0 if no
     /// string starts there, or while the string is still being written.
     lengths: [AtomicU16; UNITS],
-    /// The first link of each hash chain, which continues in `links`. A link is a string's index
-    /// plus 1, or 0 at the end of the chain.
+    /// The [`Link`] to the first string of each hash chain, which continues in `links`.
     buckets: [AtomicU16; BUCKETS],
     links: [AtomicU16; UNITS],
 }
@@ -54,11 +54,13 @@ impl<const UNITS: usize> Interner<UNITS> {
         };
 
         let index = self.append(bytes)?;
+        let new = Link::to(index);
         // Release: pairs with `search`. Relaxed on failure: only the link is followed.
-        while let Err(other) =
-            link.compare_exchange(0, index + 1, Ordering::Release, Ordering::Relaxed)
+        while let Err(found) =
+            link.compare_exchange(Link::NONE.0, new.0, Ordering::Release, Ordering::Relaxed)
+            && let Some(other) = Link(found).index()
         {
-            link = &self.links[usize::from(other - 1)];
+            link = &self.links[usize::from(other)];
         }
         Some(index)
     }
@@ -73,7 +75,7 @@ impl<const UNITS: usize> Interner<UNITS> {
     fn search(&self, bytes: &[u8]) -> Result<u16, &AtomicU16> {
         let mut link = &self.buckets[twox_hash::XxHash32::oneshot(0, bytes) as usize % BUCKETS];
         // Acquire: pairs with the exchange in `intern`, so a linked entry is complete.
-        while let Some(index) = link.load(Ordering::Acquire).checked_sub(1) {
+        while let Some(index) = Link(link.load(Ordering::Acquire)).index() {
             if self.get(index) == Some(bytes) {
                 return Ok(index);
             }

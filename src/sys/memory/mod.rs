@@ -9,6 +9,7 @@ pub(crate) mod append;
 pub(crate) mod constants;
 pub(crate) mod guard;
 pub(crate) mod intern;
+pub(crate) mod link;
 pub(crate) mod mapping;
 pub(crate) mod prefetch;
 pub(crate) mod reserve;

@@ -17,6 +17,7 @@ use std::mem::MaybeUninit;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use std::time::Duration;
 
+use crate::sys::memory::link::Link;
 use crate::sys::time::uptime;
 
 /// The smallest block. It is a cache line, so that the blocks of two threads share none.
@@ -41,8 +42,8 @@ unsafe impl Sync for Region {}
 static REGION: Region = Region(UnsafeCell::new(MaybeUninit::uninit()));
 /// The number of units that have ever been used.
 static USED: AtomicU32 = AtomicU32::new(0);
-/// For each size, the link to the first free block in the lower half, and a count of changes in the
-/// upper. A *link* is the number of a block's first unit plus 1, or 0 for none.
+/// For each size, the [`Link`] to the first free block in the lower half, and a count of changes in
+/// the upper. A block's index is the number of its first unit.
 static FREE: [AtomicU64; SIZES] = [const { AtomicU64::new(0) }; _];
 /// For the first unit of a free block, the link to the next one.
 static NEXT: [AtomicU32; UNITS as usize] = [const { AtomicU32::new(0) }; _];
@@ -110,7 +111,7 @@ pub(in crate::sys) unsafe fn free(block: *mut u8, layout: Layout) {
     let push = |head: u64| {
         // Relaxed: the exchange publishes it.
         NEXT[unit].store(head as u32, Ordering::Relaxed);
-        Some(with_link(head, unit as u32 + 1))
+        Some(with_link(head, Link::to(unit as u32)))
     };
     // Release: pairs with `take_free`. Relaxed: a failure reads nothing.
     let _always = FREE[size].fetch_update(Ordering::Release, Ordering::Relaxed, push);
@@ -118,18 +119,18 @@ pub(in crate::sys) unsafe fn free(block: *mut u8, layout: Layout) {
 
 fn take_free(size: usize) -> Option<u32> {
     let pop = |head: u64| {
-        let unit = (head as u32).checked_sub(1)?;
+        let unit = Link(head as u32).index()?;
         // Relaxed: if another thread has taken the block meanwhile, the exchange fails.
-        Some(with_link(head, NEXT[unit as usize].load(Ordering::Relaxed)))
+        Some(with_link(head, Link(NEXT[unit as usize].load(Ordering::Relaxed))))
     };
     // Acquire, both: pairs with `free`.
     let head = FREE[size].fetch_update(Ordering::Acquire, Ordering::Acquire, pop).ok()?;
-    Some(head as u32 - 1)
+    Link(head as u32).index()
 }
 
 /// Returns the successor of a list's `head`. Its count tells it from an earlier one with that link.
-fn with_link(head: u64, link: u32) -> u64 {
-    (head >> 32).wrapping_add(1) << 32 | u64::from(link)
+fn with_link(head: u64, link: Link<u32>) -> u64 {
+    (head >> 32).wrapping_add(1) << 32 | u64::from(link.0)
 }
 
 fn start() -> *mut u8 {
