@@ -91,9 +91,11 @@ impl Service {
     }
 }
 
+/// Returns the item if there is exactly one.
 fn only<T>(mut items: impl Iterator<Item = T>) -> Option<T> {
     let first = items.next()?;
-    items.next().is_none().then_some(first)
+    let has_several = items.next().is_some();
+    if has_several { None } else { Some(first) }
 }
 
 #[cfg(test)]
