@@ -33,7 +33,7 @@ pub(super) struct Partition {
     has_earlier_records: bool,
     is_compacted: bool,
     /// The offset at which reading began.
-    first: i64,
+    began_at: i64,
     /// The offset to fetch next.
     next: i64,
     /// The offset at which reading stops.
@@ -53,20 +53,19 @@ pub(super) struct Partition {
 }
 
 impl Partition {
-    /// Starts at the offset `wanted` of a partition whose records begin at `earliest`.
-    pub(super) fn new(source: SourceFile, earliest: i64, wanted: i64, clock: Clock) -> Self {
-        // The preceding offset shows whether records before the wanted one were removed.
-        let next = wanted.saturating_sub(1).max(0);
+    /// Starts at the offset `requested`. The oldest record that Kafka still has is at `log_start`.
+    pub(super) fn new(source: SourceFile, log_start: i64, requested: i64, clock: Clock) -> Self {
+        let preceding = preceding_offset(requested);
         let mut partition = Self {
             source,
             clock,
             is_of_receiver: false,
             until_ms: i64::MAX,
             later_bytes: 0,
-            has_earlier_records: next > earliest,
+            has_earlier_records: preceding > log_start,
             is_compacted: false,
-            first: next.max(earliest),
-            next,
+            began_at: preceding.max(log_start),
+            next: preceding,
             end: 0,
             ahead: Vec::new(),
             mirrors: Mirrors::default(),
@@ -76,27 +75,27 @@ impl Partition {
             removed_until_ms: None,
             noticed_ms: None,
         };
-        partition.skip_to(earliest);
+        partition.skip_removed_before(log_start);
         partition
     }
 
     /// Goes back to an earlier start, as for [`Partition::new`]. No batch is returned twice.
-    pub(super) fn reach_back(&mut self, earliest: i64, wanted: i64) {
-        let next = wanted.saturating_sub(1).max(0);
-        self.has_earlier_records = next.min(self.first) > earliest;
-        if next.max(earliest) >= self.first {
+    pub(super) fn reach_back(&mut self, log_start: i64, requested: i64) {
+        let preceding = preceding_offset(requested);
+        self.has_earlier_records = preceding.min(self.began_at) > log_start;
+        if preceding.max(log_start) >= self.began_at {
             return;
         }
 
-        if self.first < self.next {
+        if self.began_at < self.next {
             let mirrors = std::mem::take(&mut self.mirrors);
-            self.ahead.push(ReadAhead { offsets: self.first..self.next, mirrors });
+            self.ahead.push(ReadAhead { offsets: self.began_at..self.next, mirrors });
         }
         self.removed_until_ms = self.removed_until_ms.max(self.noticed_ms.take());
         self.recent_ms = [i64::MIN; 3];
-        self.first = next.max(earliest);
-        self.next = next;
-        self.skip_to(earliest);
+        self.began_at = preceding.max(log_start);
+        self.next = preceding;
+        self.skip_removed_before(log_start);
     }
 
     /// Returns whether it has records before the offset at which reading began.
@@ -125,8 +124,9 @@ impl Partition {
         Ok(())
     }
 
-    /// Notes that there are no records before `offset`. Returns whether any of them were unread.
-    pub(super) fn skip_to(&mut self, offset: i64) -> bool {
+    /// Handles the fact that Kafka has no records before `offset`. If any of them were unread, it
+    /// moves past them, notes the time of their removal, and returns true.
+    pub(super) fn skip_removed_before(&mut self, offset: i64) -> bool {
         let has_skipped = offset > self.next;
         if has_skipped {
             self.next = offset;
@@ -170,7 +170,7 @@ impl Partition {
 
     /// Estimates the size of the remaining batches.
     pub(super) fn unread_bytes(&self) -> u64 {
-        let record_bytes = self.read_bytes as f64 / (self.next - self.first).max(1) as f64;
+        let record_bytes = self.read_bytes as f64 / (self.next - self.began_at).max(1) as f64;
         (record_bytes * (self.end - self.next) as f64) as u64
     }
 
@@ -204,7 +204,7 @@ impl Partition {
 
         let follows_gap = header.base_offset > self.next;
         if !self.is_of_receiver {
-            self.skip_to(header.base_offset);
+            self.skip_removed_before(header.base_offset);
             self.is_compacted |= is_compacted || follows_gap;
         } else if is_compacted || follows_gap {
             self.pieces.push(Piece::Damaged(header.base_offset.cast_unsigned()));
@@ -284,6 +284,12 @@ impl Partition {
         // Compaction can replace the base timestamp with the time at which to delete tombstones.
         self.recent_ms[2] = header.base_timestamp.min(header.max_timestamp);
     }
+}
+
+/// Returns the offset before `requested`. Reading starts there, because that shows whether earlier
+/// records were removed.
+fn preceding_offset(requested: i64) -> i64 {
+    requested.saturating_sub(1).max(0)
 }
 
 /// Removes the first batch from `records`, if it is complete.

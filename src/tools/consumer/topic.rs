@@ -325,7 +325,8 @@ impl Topic {
     fn skip_deleted(&mut self, index: usize) -> Result<(), Failure> {
         let earliest = self.offsets(index..index + 1, EARLIEST)?[0];
         let partition = &mut self.partitions[index];
-        if !partition.skip_to(earliest) {
+        let has_skipped = partition.skip_removed_before(earliest);
+        if !has_skipped {
             let offset = partition.next_offset();
             return Err(Failure::Retriable(format!("it now ends before offset {offset}")));
         }

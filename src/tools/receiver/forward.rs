@@ -101,7 +101,7 @@ impl Topic {
     }
 
     /// Counts a probe and returns true if one is due.
-    fn take_probe(&mut self, now: Moment) -> bool {
+    fn start_probe_if_due(&mut self, now: Moment) -> bool {
         let interval = PROBE_INTERVAL_MIN.saturating_mul(2u32.saturating_pow(self.probes));
         let interval = interval.min(PROBE_INTERVAL_MAX);
         let is_due = self.samples.back().is_some_and(|(_, at)| now.since(*at) >= interval);
@@ -236,7 +236,7 @@ impl Forwarder {
             return false;
         }
 
-        let is_probe = known.take_probe(now);
+        let is_probe = known.start_probe_if_due(now);
         !is_probe
     }
 

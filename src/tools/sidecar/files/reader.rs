@@ -217,6 +217,8 @@ impl Reader {
         Some(Notice::Damaged { offset, cause: error.to_string() })
     }
 
+    /// Loads and parses the next block for [`Reader::read`], and advances the cursors past what was
+    /// parsed. `Err` is the result of a read that has ended before parsing.
     fn consume(
         &mut self,
         table: &mut Table,
@@ -240,13 +242,12 @@ impl Reader {
         let bytes = joined.as_deref().unwrap_or(window.unread());
 
         let final_at = self.final_at(known, window.stamp, now.moment);
-        let boundary = if !window.is_end {
-            if session.turn_bytes >= bytes_max { Boundary::BufferFull } else { Boundary::More }
-        } else if final_at.is_some_and(|at| at <= now.moment) {
-            Boundary::Final
+        let boundary = if window.is_end {
+            self.boundary_at_end(known, final_at, now.moment)
+        } else if session.turn_bytes >= bytes_max {
+            Boundary::BufferFull
         } else {
-            let is_finishing = self.finish == Some(Finish::CompleteLines);
-            Boundary::EndOfFile { flush: is_finishing || is_of_removed_container(known) }
+            Boundary::More
         };
 
         let first = previous.unwrap_or(known);
@@ -270,24 +271,42 @@ impl Reader {
         }
 
         let has_records = self.parser.counts.emitted > emitted;
-        let carried = consumed.min(bytes.len() - window.unread().len());
+        let consumed_of_previous = consumed.min(bytes.len() - window.unread().len());
         if let Some(previous) = previous {
             table.update(previous.saved.number, |known| {
-                advance(known, earlier, carried, has_records, now)
+                advance(known, earlier, consumed_of_previous, has_records, now)
             });
         }
         table.update(known.saved.number, |known| {
-            advance(known, window, consumed - carried, has_records, now);
+            advance(known, window, consumed - consumed_of_previous, has_records, now);
             known.previous = progress.previous;
         });
 
+        // An unfinished record is parsed again when the file counts as complete.
         if window.is_end && consumed < bytes.len() {
             progress.deadline = progress.deadline.into_iter().chain(final_at).min();
         }
-        let is_stuck = consumed == 0 && boundary == Boundary::BufferFull;
+        // A block without a complete record is followed by the largest one.
         session.turn_bytes = if consumed == 0 { bytes_max } else { TURN_BYTES };
+
+        let is_stuck = consumed == 0 && boundary == Boundary::BufferFull;
         let has_ended = (window.is_end || is_stuck) && !sink.is_full();
         Ok(if has_ended { ReadResult::End } else { ReadResult::More })
+    }
+
+    /// Returns what the end of the file of `known` means to the parser at `now`.
+    fn boundary_at_end(
+        &self,
+        known: &Generation,
+        final_at: Option<Moment>,
+        now: Moment,
+    ) -> Boundary {
+        if final_at.is_some_and(|at| at <= now) {
+            return Boundary::Final;
+        }
+
+        let is_finishing = self.finish == Some(Finish::CompleteLines);
+        Boundary::EndOfFile { flush: is_finishing || is_of_removed_container(known) }
     }
 
     /// Returns when `known`, whose file now has `stamp`, will count as complete if it stays quiet.

@@ -210,7 +210,7 @@ impl<'a> Pass<'a> {
             }
         }
 
-        match self.verify(&known, index) {
+        match self.assign_if_same(&known, index) {
             Ok(true) => {}
             Ok(false) => self.table.update(number, |known| {
                 known.is_truncated |= known.location.take().is_some();
@@ -224,9 +224,12 @@ impl<'a> Pass<'a> {
         }
     }
 
-    /// Checks that `files[index]`, which has the saved inode of `known`, still matches its
-    /// checksums. If so, records the file as its location and returns true.
-    fn verify(&mut self, known: &Generation, index: usize) -> QueryResult<bool> {
+    /// Makes `files[index]`, which has the saved inode of `known`, its location if it is still the
+    /// same log. Returns whether it did.
+    ///
+    /// It is the same if it matches the checksums, or if a power failure has cut off its end. The
+    /// cursor is then moved back, if it is beyond the new end.
+    fn assign_if_same(&mut self, known: &Generation, index: usize) -> QueryResult<bool> {
         let file = &self.files[index];
         let saved = &known.saved;
         if self.taken[index] {
@@ -240,27 +243,38 @@ impl<'a> Pass<'a> {
         // Sampled before the check, so that a truncation in between cannot go unnoticed.
         let end = self.contents.end(file)?;
         let prefix = self.contents.prefix(file)?;
-        if !saved.head.matches(&prefix) || !self.contents.contains(file, required_mark(known))? {
-            // A power failure may have cut off the end of the file.
-            let is_before_boot = saved.since.max(saved.stamp.modified) < self.booted_at;
-            let is_first_check = known.location.is_none() && !known.is_truncated;
-            let is_cut = end.offset < saved.end.offset
-                && saved.head.length > 0
-                && saved.head.overlaps(&prefix);
-            if !(is_before_boot && is_first_check && is_cut) {
+        let is_intact =
+            saved.head.matches(&prefix) && self.contents.contains(file, required_mark(known))?;
+        if !is_intact {
+            if !self.is_cut_by_power_failure(known, &prefix, end) {
                 return Ok(false);
             }
-
-            self.table.update(saved.number, |known| {
-                known.saved.head = Head::of(&prefix);
-                if end.offset < known.cursor.offset {
-                    known.cursor = end;
-                }
-            });
+            self.rewind_to_cut(saved.number, &prefix, end);
         }
 
         self.assign_sampled(saved.number, index, &prefix, end);
         Ok(true)
+    }
+
+    /// Returns whether the file of `known`, which now has this `prefix` and `end`, seems to have
+    /// lost its end before the machine started.
+    fn is_cut_by_power_failure(&self, known: &Generation, prefix: &[u8], end: Mark) -> bool {
+        let saved = &known.saved;
+        let is_before_boot = saved.since.max(saved.stamp.modified) < self.booted_at;
+        let is_first_check = known.location.is_none() && !known.is_truncated;
+        let is_shorter = end.offset < saved.end.offset;
+        let has_same_start = saved.head.length > 0 && saved.head.overlaps(prefix);
+        is_before_boot && is_first_check && is_shorter && has_same_start
+    }
+
+    /// Limits the head and the cursor of generation `number` to what is left of its file.
+    fn rewind_to_cut(&mut self, number: u32, prefix: &[u8], end: Mark) {
+        self.table.update(number, |known| {
+            known.saved.head = Head::of(prefix);
+            if end.offset < known.cursor.offset {
+                known.cursor = end;
+            }
+        });
     }
 
     fn holds(&mut self, file: &ListedFile, known: &Generation) -> QueryResult<bool> {
@@ -356,7 +370,6 @@ impl<'a> Pass<'a> {
     /// name, size and time. The most likely comes first.
     fn candidates(&self, known: &Generation, by_path: &HashMap<&Path, Vec<usize>>) -> Vec<usize> {
         let saved = &known.saved;
-        let name = names::of(&saved.path);
         let at = |path: &Path| by_path.get(path).into_iter().flatten().copied();
         let searched =
             self.listing.searched.get(&saved.number).into_iter().flat_map(|dirs| dirs.iter());
@@ -366,32 +379,14 @@ impl<'a> Pass<'a> {
             .chain(others.filter(|index| self.files[*index].target.is_none()))
             .collect();
 
-        let is_distinctive = verified_bytes(known) >= DISTINCTIVE_BYTES && known.is_followed();
         found.retain(|index| {
             let file = &self.files[*index];
             if replaces(file, known) {
-                // A path that was seen empty was not replaced: its program ran again.
-                let was_absent = known.is_deleted && known.changed_at < self.now.moment;
-                let extends = verified_bytes(known) >= REPLACEMENT_BYTES
-                    && file.stamp.size > saved.end.offset;
-                let is_conclusive = (extends && !was_absent) || file.stamp == saved.stamp;
-                return is_conclusive && !matches!(saved.state, State::Complete | State::Ignored);
+                self.may_be_replacement(file, known)
+            } else {
+                may_be_rotation(file, known)
             }
-
-            let is_named = match verified_bytes(known) {
-                0 => {
-                    known.is_followed()
-                        && file.target.is_none()
-                        && file.origins.iter().any(|(origin, _)| origin.path == saved.path)
-                }
-                _ => !file.origins.is_empty() || names::of(&file.path).starts_with(&*name),
-            };
-            let is_recent = file.stamp.modified.saturating_add(TIME_SLACK) >= saved.stamp.modified;
-            let is_allowed = known.rule.as_ref().is_some_and(|rule| !rule.excludes(&file.path));
-            let is_likely = is_distinctive || (is_named && is_recent);
-            known.location.is_none() && is_allowed && is_likely
         });
-
         found.retain(|index| !self.taken[*index]);
         found.sort_by_cached_key(|index| {
             let file = &self.files[*index];
@@ -404,6 +399,17 @@ impl<'a> Pass<'a> {
         });
         found.dedup();
         found
+    }
+
+    /// Returns whether `file`, which is at the log path of `known`, may continue its content.
+    fn may_be_replacement(&self, file: &ListedFile, known: &Generation) -> bool {
+        let saved = &known.saved;
+        // A path that was seen empty was not replaced: its program ran again.
+        let was_absent = known.is_deleted && known.changed_at < self.now.moment;
+        let extends =
+            verified_bytes(known) >= REPLACEMENT_BYTES && file.stamp.size > saved.end.offset;
+        let is_conclusive = (extends && !was_absent) || file.stamp == saved.stamp;
+        is_conclusive && !matches!(saved.state, State::Complete | State::Ignored)
     }
 
     fn relocate(&mut self, known: &Generation, candidates: &[usize], extent: Extent) {
@@ -822,6 +828,27 @@ fn verified_bytes(known: &Generation) -> u64 {
 /// rotated name.
 fn replaces(file: &ListedFile, known: &Generation) -> bool {
     file.target.as_ref().is_some_and(|target| target.path == known.saved.path)
+}
+
+/// Returns whether `file`, which is not at the log path of `known`, may be its copy or archive.
+fn may_be_rotation(file: &ListedFile, known: &Generation) -> bool {
+    let saved = &known.saved;
+    let is_distinctive = verified_bytes(known) >= DISTINCTIVE_BYTES && known.is_followed();
+    let is_named = match verified_bytes(known) {
+        0 => {
+            known.is_followed()
+                && file.target.is_none()
+                && file.origins.iter().any(|(origin, _)| origin.path == saved.path)
+        }
+        _ => {
+            !file.origins.is_empty() || names::of(&file.path).starts_with(&*names::of(&saved.path))
+        }
+    };
+    let is_recent = file.stamp.modified.saturating_add(TIME_SLACK) >= saved.stamp.modified;
+    let is_likely = is_distinctive || (is_named && is_recent);
+
+    let is_allowed = known.rule.as_ref().is_some_and(|rule| !rule.excludes(&file.path));
+    known.location.is_none() && is_allowed && is_likely
 }
 
 fn age(file: &ListedFile, original: &Path) -> impl Ord + use<> {

@@ -134,19 +134,28 @@ impl Arguments {
         self.names(slot) && self.from.as_ref().is_none_or(is_from)
     }
 
-    /// Returns the name whose spools `--to` redirects, of those in `selected`.
+    /// Returns the name whose spools `--to` redirects, of those in `selected`. Returns `None`
+    /// without `--name` and `--to`, or if several destinations are possible.
     fn redirected_name(&self, selected: &[FoundSlot]) -> Option<String> {
         let (Some(name), Some(_)) = (self.name.clone(), &self.to) else { return None };
-        let is_exact = self.from.is_some() && selected.iter().any(|slot| slot.name == name);
-        if is_exact || selected.iter().all(|slot| slot.name == name) {
+
+        // `--name` selects all destinations of a service, and is also the name of its main one.
+        // With `--from`, which has narrowed the selection, it stands for that one.
+        let is_chosen_by_from =
+            self.from.is_some() && selected.iter().any(|slot| slot.name == name);
+        let is_only_name = selected.iter().all(|slot| slot.name == name);
+        if is_chosen_by_from || is_only_name {
             return Some(name);
         }
 
         let orphans = selected.iter().filter(|slot| slot.owner == Owner::Dead);
         let with_records = orphans.filter(|slot| report::records_in(slot) > 0);
         let mut names = BTreeSet::from_iter(with_records.map(|slot| slot.name.clone()));
-        let first = names.pop_first().unwrap_or(name);
-        names.is_empty().then_some(first)
+        match names.len() {
+            0 => Some(name),
+            1 => names.pop_first(),
+            _ => None,
+        }
     }
 }
 
@@ -159,6 +168,20 @@ struct SlotsJson {
     lost_rings: u64,
     /// The records in the spools of the live ones.
     alive_records: u64,
+}
+
+impl SlotsJson {
+    fn new(selected: &[FoundSlot], lost_rings: u64, alive_records: u64) -> Self {
+        let count =
+            |is: fn(&Owner) -> bool| selected.iter().filter(|it| is(&it.owner)).count() as u64;
+        Self {
+            dead: count(|owner| *owner == Owner::Dead),
+            alive: count(|owner| *owner == Owner::Alive),
+            unknown: count(|owner| matches!(owner, Owner::Unknown(_))),
+            lost_rings,
+            alive_records,
+        }
+    }
 }
 
 /// A client to open, and the orphans that it is to adopt.
@@ -195,6 +218,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<Outcome, Box<dyn Error>> {
         deliver(arguments, &jobs, arguments.deadline, &mut attempts)?.summary
     };
 
+    // A second search shows what is left.
     let mut after = arguments.find(is_ring_directory)?;
     after.retain(|it| arguments.selects(it) && redirected.iter().all(|name| *name == it.name));
     after.retain(|it| !(arguments.discard && it.notes.is_discarded));
@@ -203,32 +227,34 @@ pub(crate) fn run(arguments: &Arguments) -> Result<Outcome, Box<dyn Error>> {
     // The deadline may pass before all slots are opened, so their files are counted too.
     summary.stored = summary.stored.max(remaining.records);
 
-    let count = |is: fn(&Owner) -> bool| selected.iter().filter(|it| is(&it.owner)).count() as u64;
-    let slots = SlotsJson {
-        dead: count(|owner| *owner == Owner::Dead),
-        alive: count(|owner| *owner == Owner::Alive),
-        unknown: count(|owner| matches!(owner, Owner::Unknown(_))),
-        lost_rings,
-        alive_records: remaining.running_records,
-    };
+    let slots = SlotsJson::new(&selected, lost_rings, remaining.running_records);
     let has_unknown_owners = slots.unknown > 0;
 
     let is_empty = selected.is_empty() && after.is_empty() && missed == Missed::Nothing;
     if is_empty && (!arguments.json || arguments.dir.is_none()) {
         stdio::remark(format_args!("{}", nothing(arguments, &of_others)));
     }
-    if arguments.json {
-        stdio::print(&summary.json_with("slots", slots)?)?;
-    } else if !arguments.discard
-        && attempts.values().any(|attempt| matches!(attempt, Attempt::Opened(_)))
-    {
-        stdio::remark(format_args!("{}: {}", counted(slots.dead, "slot"), summary.text()));
-    }
+    print_summary(arguments, &summary, slots, &attempts)?;
 
     let is_waiting = remaining.running_records > 0 && arguments.counts_running();
     let has_leftovers = remaining.slots > 0 || has_unknown_owners || missed == Missed::Wanted;
     let is_drained = !has_leftovers && !is_waiting;
     Ok(if is_drained && !has_lost_files { summary.outcome() } else { Outcome::Bad })
+}
+
+fn print_summary(
+    arguments: &Arguments,
+    summary: &Summary,
+    slots: SlotsJson,
+    attempts: &Attempts,
+) -> Result<(), Box<dyn Error>> {
+    let has_opened = attempts.values().any(|attempt| matches!(attempt, Attempt::Opened(_)));
+    if arguments.json {
+        stdio::print(&summary.json_with("slots", slots)?)?;
+    } else if has_opened && !arguments.discard {
+        stdio::remark(format_args!("{}: {}", counted(slots.dead, "slot"), summary.text()));
+    }
+    Ok(())
 }
 
 /// Plans the clients for the orphans in `selected`, and notes those that none can deliver. With

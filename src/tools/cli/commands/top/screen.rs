@@ -2,6 +2,7 @@
 
 use std::io;
 use std::io::Write;
+use std::ops::ControlFlow;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
@@ -41,11 +42,12 @@ struct View {
 struct Terminal;
 
 impl Terminal {
-    fn take() -> io::Result<Self> {
+    fn enter_full_screen() -> io::Result<Self> {
         terminal::enable_raw_mode()?;
-        let taken = Self;
+        // Created first, so that the terminal is restored if the next step fails.
+        let guard = Self;
         queue!(io::stdout(), terminal::EnterAlternateScreen, cursor::Hide)?;
-        Ok(taken)
+        Ok(guard)
     }
 }
 
@@ -62,7 +64,7 @@ impl Drop for Terminal {
 pub(crate) fn run(mut rows: Rows, filter: String) -> io::Result<()> {
     let stops = delivery::stop_flag()?;
     let clock = Clock::start();
-    let _terminal = Terminal::take()?;
+    let _terminal = Terminal::enter_full_screen()?;
     let mut view = View { filter, ..View::default() };
     let mut refreshed_at = clock.moment();
     rows.refresh();
@@ -74,7 +76,7 @@ pub(crate) fn run(mut rows: Rows, filter: String) -> io::Result<()> {
         if event::poll(left)? {
             // Any other event, such as a resize, only causes a redraw.
             if let Event::Key(key) = event::read()?
-                && !view.take(key, &rows)
+                && view.handle_key(key, &rows).is_break()
             {
                 break;
             }
@@ -96,13 +98,13 @@ impl View {
         rows.iter().position(is_marked).unwrap_or_default()
     }
 
-    /// Handles a key. Returns false if it quits.
-    fn take(&mut self, key: KeyEvent, rows: &Rows) -> bool {
+    /// Returns `Break` if the key quits the command.
+    fn handle_key(&mut self, key: KeyEvent, rows: &Rows) -> ControlFlow<()> {
         let rows = self.rows(rows);
         let place = self.place(&rows);
         let marked = |place: usize| rows.get(place).map(|row| row.process.instance);
         if key.code == KeyCode::Char('c') && key.modifiers.contains(KeyModifiers::CONTROL) {
-            return false;
+            return ControlFlow::Break(());
         }
 
         match key.code {
@@ -111,7 +113,7 @@ impl View {
                 self.filter.pop();
             }
             KeyCode::Char(character) if self.is_typing => self.filter.push(character),
-            KeyCode::Char('q') => return false,
+            KeyCode::Char('q') => return ControlFlow::Break(()),
             KeyCode::Char('/') => {
                 self.is_typing = true;
                 self.filter.clear();
@@ -128,7 +130,7 @@ impl View {
             }
             _other => {}
         }
-        true
+        ControlFlow::Continue(())
     }
 
     fn show(&self, rows: &Rows) -> io::Result<()> {

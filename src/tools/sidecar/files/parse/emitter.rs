@@ -235,30 +235,50 @@ impl<'a> Emitter<'a> {
         }
 
         if meta.severity.is_none() && format.detects_severity {
-            meta.severity = if format.records.is_multiline() && multiline::is_bare_trace(raw.text) {
-                Some(Severity::Error)
-            } else if is_json && format.level_field.is_some() {
-                None
-            } else {
-                severity::of(raw.whole, format.severity)
-            };
+            meta.severity = self.detect_severity(raw, is_json);
         }
 
-        // `leave_out` applies to the start of the line, and to that of its JSON message.
         let severity = meta.severity.unwrap_or(format.severity);
-        let accepts = |text: &[u8]| format.filter.accepts(severity, text);
-        meta.is_filtered = self.is_excluded || !accepts(raw.text);
-        if !meta.is_filtered
-            && !format.filter.leave_out.is_empty()
-            && let Some(message) = message
-        {
-            meta.is_filtered = !accepts(message.text(&mut self.scratch.unescaped));
-        }
-
+        meta.is_filtered = self.is_filtered(raw, message, severity);
         if is_unparsed && !meta.is_filtered {
             self.counts.unparsed += 1;
         }
         message
+    }
+
+    /// Guesses the severity of a record from its text.
+    #[inline(always)]
+    fn detect_severity(&self, raw: &Raw<'_>, is_json: bool) -> Option<Severity> {
+        let format = self.format;
+        if format.records.is_multiline() && multiline::is_bare_trace(raw.text) {
+            Some(Severity::Error)
+        } else if is_json && format.level_field.is_some() {
+            None
+        } else {
+            severity::of(raw.whole, format.severity)
+        }
+    }
+
+    /// Returns whether the record is left out. `leave_out` applies to the start of the line, and to
+    /// that of its JSON `message`.
+    #[inline(always)]
+    fn is_filtered(
+        &mut self,
+        raw: &Raw<'_>,
+        message: Option<Value<'_>>,
+        severity: Severity,
+    ) -> bool {
+        let filter = &self.format.filter;
+        if self.is_excluded || !filter.accepts(severity, raw.text) {
+            return true;
+        }
+
+        match message {
+            Some(message) if !filter.leave_out.is_empty() => {
+                !filter.accepts(severity, message.text(&mut self.scratch.unescaped))
+            }
+            _ => false,
+        }
     }
 
     /// The time of a record that is shipped as text.

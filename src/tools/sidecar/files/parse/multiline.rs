@@ -203,6 +203,7 @@ impl Trace {
         }
     }
 
+    /// Returns the state after the unindented `line` if it continues `record`, or else `None`.
     fn after_unindented(self, record: &[u8], line: &[u8]) -> Option<Self> {
         if line.starts_with(b"Caused by: ") {
             return Some(Self::Message(MESSAGE_LINES_MAX));
@@ -221,6 +222,12 @@ impl Trace {
             return Some(Self::Go);
         }
 
+        self.after_unmarked(record, line)
+    }
+
+    /// Like [`Trace::after_unindented`], for a line that has none of the fixed markers of a trace.
+    /// Its meaning depends on the state, and on whether it names an exception.
+    fn after_unmarked(self, record: &[u8], line: &[u8]) -> Option<Self> {
         match (self, exception(line)) {
             (Self::Python, Some(Self::Python)) => None,
             (Self::Python, header) => {
