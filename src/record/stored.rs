@@ -89,7 +89,13 @@ fn decode_typed(out: &mut FieldsBuf, letter: u8, name: &[u8], text: &[u8]) {
         b'x' => Some(Value::Bytes(text)),
         b'a' => Fields::parse(text).map(Value::Array),
         b'm' => Fields::parse(text).map(Value::Map),
-        b'j' if out.push_json(name, text) => return,
+        b'j' => {
+            let is_pushed = out.push_json(name, text);
+            if is_pushed {
+                return;
+            }
+            None
+        }
         _ => None,
     };
     out.push(name, value.unwrap_or(Value::String(text)));

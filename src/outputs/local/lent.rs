@@ -49,7 +49,7 @@ impl Diversion {
     }
 
     /// Takes all of `run` if a call is waiting, and returns whether it has.
-    pub(super) fn take(&self, run: Run<'_>) -> bool {
+    pub(super) fn try_divert(&self, run: Run<'_>) -> bool {
         let mut diverted = self.0.lock();
         let is_awaited = diverted.waiting_calls > 0;
         if is_awaited {

@@ -108,8 +108,13 @@ impl Sink {
                 0 => self.file.write(path, first, run, is_cancelled),
                 written => Ok(written),
             },
-            (_, Some(_)) if self.diversion.take(run) => Ok(run.count()),
-            (_, Some(pinned)) => self.stream.write_pinned(pinned, run, is_cancelled),
+            (_, Some(pinned)) => {
+                let is_diverted = self.diversion.try_divert(run);
+                if is_diverted {
+                    return Ok(run.count());
+                }
+                self.stream.write_pinned(pinned, run, is_cancelled)
+            }
             (_, None) => Err(io::ErrorKind::NotConnected.into()),
         }
     }
@@ -120,8 +125,13 @@ impl Sink {
         self.follow_reopened_stream();
         match (&self.place, &self.pinned) {
             (LocalTarget::File(path), _) => self.file.write_at_once(path, first, run),
-            (_, Some(_)) if self.diversion.take(run) => Ok(run.count()),
-            (_, Some(pinned)) => self.stream.write_at_once(pinned, run),
+            (_, Some(pinned)) => {
+                let is_diverted = self.diversion.try_divert(run);
+                if is_diverted {
+                    return Ok(run.count());
+                }
+                self.stream.write_at_once(pinned, run)
+            }
             (_, None) => Ok(0),
         }
     }

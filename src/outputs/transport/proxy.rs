@@ -50,11 +50,14 @@ impl Tunnel {
         // One byte at a time, because what follows the response belongs to the server.
         let mut byte = [0];
         loop {
-            match retry(|| stream.read(&mut byte))? {
-                None => return Ok(false),
-                Some(0) => return Err(self.failure("it closed the connection")),
-                Some(_) if self.push(byte[0])? => return Ok(true),
-                Some(_) => {}
+            let Some(count) = retry(|| stream.read(&mut byte))? else { return Ok(false) };
+            if count == 0 {
+                return Err(self.failure("it closed the connection"));
+            }
+
+            let is_open = self.push(byte[0])?;
+            if is_open {
+                return Ok(true);
             }
         }
     }

@@ -27,7 +27,7 @@ impl<'a> OtherDays<'a> {
     /// Keeps an encoded record if it is from another day, and returns whether it did.
     // Not inlined, so that the encoder's loop stays small for outputs without daily indices.
     #[inline(never)]
-    pub(crate) fn take(&mut self, encoded: Encoded<'a>) -> bool {
+    pub(crate) fn try_keep(&mut self, encoded: Encoded<'a>) -> bool {
         let Some(time) = record::time_of(encoded.record) else { return false };
         let day = wall_nanos(time, &self.calibration) / NANOS_PER_DAY;
         let has_room = self.by_day.len() < DAYS_MAX || self.by_day.contains_key(&day);

@@ -30,7 +30,7 @@ const PARTITIONS_PER_RECORD_MAX: usize = 16;
 impl<'a> Keyed<'a> {
     /// Keeps a record if its partition is known, and returns whether it did.
     #[inline(always)]
-    pub(crate) fn take(&mut self, encoded: Encoded<'a>, metadata: &TopicMetadata) -> bool {
+    pub(crate) fn try_keep(&mut self, encoded: Encoded<'a>, metadata: &TopicMetadata) -> bool {
         let Some((stream, key)) = record::stream_and_key(encoded.record) else { return false };
         let counts = self.counts.get_or_insert_with(|| metadata.partition_counts());
         let Some(Some(count)) = counts.get(usize::from(stream.0)) else { return false };

@@ -484,8 +484,8 @@ impl Encoder {
         let sets_aside = other_days.is_some() || keyed.is_some();
         for encoded in slice.iter() {
             let is_set_aside = sets_aside
-                && (other_days.as_mut().is_some_and(|days| days.take(encoded))
-                    || keyed.as_mut().is_some_and(|it| it.take(encoded, &self.topic_metadata)));
+                && (other_days.as_mut().is_some_and(|days| days.try_keep(encoded))
+                    || keyed.as_mut().is_some_and(|it| it.try_keep(encoded, &self.topic_metadata)));
             if !is_set_aside {
                 self.push(encoded, &mut reader, &mut group)?;
             }

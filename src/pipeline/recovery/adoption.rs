@@ -223,6 +223,8 @@ impl Adoption {
         }
     }
 
+    /// Scans for orphans if that was requested, or if the interval has passed and no other process
+    /// has just scanned.
     fn list_if_due(&mut self) {
         let now = self.shared.clock.moment();
         let interval = self.interval();
@@ -241,27 +243,36 @@ impl Adoption {
         }
 
         let has_new_others = self.list(now, is_requested);
-        if has_new_others
-            && !is_first
-            && let Some(warnings) = &self.warnings
-        {
-            let settings = &self.shared.settings;
-            let former_roots = survey::former_roots(settings);
-            warnings.extend(survey::new_warnings(settings, &former_roots, &Scan::default()));
+        if has_new_others && !is_first {
+            self.warn_of_others();
         }
 
         // The order of orphans is known only once they are open.
-        if !is_first && self.with_arena.len() + self.waiting.len() - self.recalled_waiting() > 1 {
+        if !is_first && self.has_several_queued() {
             self.shared.mailbox.adoption.set_adopting_several(true);
         }
 
         // Other processes may skip their scan only if this scan found nothing. A process that has
         // found work, has just started or is exiting may be gone before it finishes.
         let has_work = !self.with_arena.is_empty() || !self.waiting.is_empty();
-        if !is_extra && !has_work && self.successors_due.is_none() && !self.has_failed {
+        let has_found_nothing = !has_work && self.successors_due.is_none() && !self.has_failed;
+        if has_found_nothing && !is_extra {
             self.scan_throttle.record_scan();
         }
         self.has_failed = false;
+    }
+
+    /// Raises the warnings that a survey of the other slots has newly found.
+    fn warn_of_others(&self) {
+        let Some(warnings) = &self.warnings else { return };
+        let settings = &self.shared.settings;
+        let former_roots = survey::former_roots(settings);
+        warnings.extend(survey::new_warnings(settings, &former_roots, &Scan::default()));
+    }
+
+    /// Returns whether more than one orphan is queued, not counting recalled spools.
+    fn has_several_queued(&self) -> bool {
+        self.with_arena.len() + self.waiting.len() - self.recalled_waiting() > 1
     }
 
     /// Queues the orphans. Those of other worker numbers wait for [`SUCCESSOR_WAIT`], unless

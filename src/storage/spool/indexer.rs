@@ -466,7 +466,7 @@ impl Indexer {
             tracked.counts.unconfirmed += resolved;
             tracked.counts.damaged += count - resolved;
 
-            let is_deferred = log.unreadable.take(&records);
+            let is_deferred = log.unreadable.try_attribute(&records);
             for records in lost {
                 log.record_damage(at, records, is_deferred);
             }

@@ -191,7 +191,7 @@ impl SegmentLog {
             if is_unread && self.tracked[at].is_own {
                 self.unreadable.record_failed_read(self.tracked[at].number);
             }
-            let is_deferred = is_unread && self.unreadable.take(&records);
+            let is_deferred = is_unread && self.unreadable.try_attribute(&records);
             self.record_damage(at, records, is_deferred);
         }
     }

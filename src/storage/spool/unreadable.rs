@@ -64,7 +64,7 @@ impl UnreadableRanges {
     /// Attributes the missing `records` to the read that failed last, and returns true. Each failed
     /// read is used only once. If none is left, returns false, because the records are missing for
     /// another reason.
-    pub(crate) fn take(&mut self, records: &Range<u64>) -> bool {
+    pub(crate) fn try_attribute(&mut self, records: &Range<u64>) -> bool {
         let Some(segment) = self.failed_segment.take() else { return false };
 
         let known = std::mem::replace(&mut self.envelope, records.clone());
@@ -134,13 +134,19 @@ mod tests {
     #[test]
     fn missing_records_count_as_unreadable_only_after_a_failed_read() {
         let mut unreadable = UnreadableRanges::default();
-        assert!(!unreadable.take(&(1..2)) && unreadable.is_none(), "a gap that another cause has");
+        assert!(
+            !unreadable.try_attribute(&(1..2)) && unreadable.is_none(),
+            "a gap that another cause has"
+        );
         unreadable.record_failed_read(7);
         assert!(!unreadable.is_none(), "which records these are is still to be told");
-        assert!(unreadable.take(&(5..8)) && !unreadable.take(&(8..9)), "the first gap behind them");
+        assert!(
+            unreadable.try_attribute(&(5..8)) && !unreadable.try_attribute(&(8..9)),
+            "the first gap behind them"
+        );
         assert_eq!(unreadable.envelope, 5..8);
         unreadable.record_failed_read(9);
-        assert!(unreadable.take(&(20..21)));
+        assert!(unreadable.try_attribute(&(20..21)));
         assert_eq!(unreadable.envelope, 5..21, "what an adopter must not take for ended");
     }
 
@@ -149,7 +155,7 @@ mod tests {
         let mut unreadable = UnreadableRanges::default();
         for (segment, records) in [(7, 5..8), (9, 20..21)] {
             unreadable.record_failed_read(segment);
-            assert!(unreadable.take(&records));
+            assert!(unreadable.try_attribute(&records));
         }
         assert_eq!(unreadable.next_lost(6), None);
         assert_eq!(unreadable.next_lost(8), Some((7, 5..8)));

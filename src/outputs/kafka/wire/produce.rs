@@ -56,23 +56,22 @@ impl RequestHead<'_> {
         let topics = self.batches.chunk_by(|one, next| one.topic == next.topic);
         writer.length(Some(topics.clone().count()));
         let mut positions = Vec::with_capacity(self.batches.len());
-        for batches in topics {
-            if !positions.is_empty() {
-                // End the previous partition and its topic.
-                writer.no_tags();
-                writer.no_tags();
-            }
-
+        'topics: for batches in topics {
             writer.string(batches[0].topic);
             writer.length(Some(batches.len()));
-            for (index, batch) in batches.iter().enumerate() {
-                if index > 0 {
-                    writer.no_tags();
-                }
+            for batch in batches {
                 writer.i32(batch.partition);
                 writer.length(Some(batch.batch_bytes as usize));
                 positions.push(writer.position());
+
+                // `request_tail` ends the last partition and the last topic.
+                let is_last_batch = positions.len() == self.batches.len();
+                if is_last_batch {
+                    break 'topics;
+                }
+                writer.no_tags();
             }
+            writer.no_tags();
         }
 
         let bytes: u64 = self.batches.iter().map(|batch| u64::from(batch.batch_bytes)).sum();

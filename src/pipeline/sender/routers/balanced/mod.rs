@@ -74,6 +74,15 @@ struct ReadSummary {
     is_refused: bool,
 }
 
+impl ReadSummary {
+    /// Starts the summary at the first answer that is read from `lane`.
+    fn start(cx: &SenderContext, lane: LaneId) -> Self {
+        let view = cx.pool.balancer.lanes().nth(lane.0 as usize);
+        let batches = view.map_or(0, |it| it.in_flight_batches);
+        Self { batches, ..Self::default() }
+    }
+}
+
 /// The retry policy's verdict on an attempt.
 struct Decision {
     verdict: Verdict,
@@ -677,11 +686,7 @@ impl BalancedRouter {
         let server = flight.attempt.server;
         let key = flight.pending.queue().clone();
 
-        let mut summary = self.read_summary.take().unwrap_or_else(|| {
-            let view = cx.pool.balancer.lanes().nth(lane.0 as usize);
-            let batches = view.map_or(0, |it| it.in_flight_batches);
-            ReadSummary { batches, ..ReadSummary::default() }
-        });
+        let mut summary = self.read_summary.take().unwrap_or_else(|| ReadSummary::start(cx, lane));
         cx.report_answer(lane, &flight.pending.batch, &answer);
 
         let reason = answer.reason().map(str::to_owned);
@@ -710,6 +715,7 @@ impl BalancedRouter {
         let is_paused = self.breakers.is_paused(&key, server);
         self.apply(cx, flight.pending, verdict, is_paused, is_proven);
 
+        // The queue keeps the reason for which it is blocked, and the time when that began.
         let queue = self.queue(&key);
         if is_acknowledged && !queue.is_full() {
             queue.failure = None;

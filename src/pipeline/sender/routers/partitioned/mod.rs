@@ -136,6 +136,14 @@ const NO_IDEMPOTENCE: &str = "sending without idempotence, so a retry can duplic
 const NEVER_ANSWERED: &str = "the connection closes whenever this record is sent; it probably \
     exceeds the broker's limit on requests";
 
+/// The best state among the leaders of a topic's partitions.
+#[derive(Clone, Copy)]
+enum Leadership {
+    Reachable,
+    Slow,
+    Unreachable,
+}
+
 /// A connected broker, and whether it responds and has room for more batches. This is computed anew
 /// each time the router looks for batches to send.
 #[derive(Clone, PartialEq, Eq)]
@@ -564,6 +572,7 @@ impl PartitionedRouter {
         // An idle partition has a reachable leader.
         let mut is_led = topic.partitions.has_idle();
         let mut has_slow_leader = false;
+        // The closure returns whether the partition stays active.
         topic.partitions.review(|partition| {
             let leader = self.leaders.iter().find(|it| Some(it.endpoint) == partition.leader);
             let is_reachable = leader.is_some_and(|leader| !leader.is_silent);
@@ -606,25 +615,40 @@ impl PartitionedRouter {
         });
 
         self.needs_metadata |= !is_led || topic.count.is_none();
-        match &topic.refusal {
-            Some((TopicState::Missing(reason) | TopicState::Refused(reason), _)) => {
-                set_failure(&mut topic.failure, cx.now, reason);
+        let leadership = if is_led {
+            Leadership::Reachable
+        } else if has_slow_leader {
+            Leadership::Slow
+        } else {
+            Leadership::Unreachable
+        };
+        self.update_topic_failure(cx.now, topic, leadership);
+        !is_denied && topic.count.is_some()
+    }
+
+    /// Records why the whole topic is blocked, or that it no longer is.
+    fn update_topic_failure(&self, now: Moment, topic: &mut Topic, leadership: Leadership) {
+        if let Some((TopicState::Missing(reason) | TopicState::Refused(reason), _)) = &topic.refusal
+        {
+            set_failure(&mut topic.failure, now, reason);
+            return;
+        }
+
+        match leadership {
+            Leadership::Slow => set_slow_leader(&mut topic.failure, now),
+            Leadership::Unreachable => {
+                set_failure(&mut topic.failure, now, "no leader of the topic is reachable");
             }
-            _ if !is_led && has_slow_leader => set_slow_leader(&mut topic.failure, cx.now),
-            _ if !is_led => {
-                set_failure(&mut topic.failure, cx.now, "no leader of the topic is reachable")
-            }
-            _ => {
+            Leadership::Reachable => {
                 if self.idempotence(topic) == Idempotence::Pending
                     && let Some(obstacle) = &self.producer.obstacle
                 {
-                    set_failure(&mut topic.failure, cx.now, obstacle);
+                    set_failure(&mut topic.failure, now, obstacle);
                 } else if topic.probe_at.is_none() {
                     topic.failure = None;
                 }
             }
         }
-        !is_denied && topic.count.is_some()
     }
 
     fn idempotence(&self, topic: &Topic) -> Idempotence {

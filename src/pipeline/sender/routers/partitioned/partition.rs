@@ -335,6 +335,7 @@ impl Partition {
         let has_numbers = index.is_some_and(|index| self.batches[index].numbers.is_some());
         let earlier = index.unwrap_or(self.batches.len());
 
+        // The partition has a lane only while batches are in flight.
         let may_send = match (self.lane(), state) {
             (None, Idempotence::Pending) => has_numbers,
             (None, _) => true,
@@ -343,32 +344,46 @@ impl Partition {
             (Some(used), Idempotence::Disabled) => {
                 let is_keyed =
                     index.map_or(class == QueueClass::Keyed, |it| self.batches[it].is_keyed());
-                let follows_keyed = self.batches.range(..earlier).any(PartitionBatch::is_keyed);
-                // A retry is sent alone, or its error would never be acted on.
-                let follows_retry = self.batches.range(..earlier).any(|it| it.batch.attempts > 1);
-                used == lane
-                    && self.batches.iter().all(|it| it.numbers.is_none())
-                    && !follows_retry
-                    && !(is_keyed && follows_keyed)
+                used == lane && self.may_pipeline_unnumbered(earlier, is_keyed)
             }
             (Some(used), Idempotence::Enabled(producer)) => {
-                let next = self.next.filter(|it| it.producer_id == producer.id && !self.has_gap);
-                let is_known = |(known, at): (LaneId, Moment)| {
-                    known == lane && now.since(at) < PIPELINING_TIME_MAX
-                };
-                // Nothing is pipelined after a batch in doubt, because the broker remembers only
-                // the last five batches.
-                let is_first_try = |it: &PartitionBatch| {
-                    next.is_some_and(|next| it.has_producer_of(next)) && !it.is_in_doubt()
-                };
-                used == lane
-                    && self.known.is_some_and(is_known)
-                    && self.batches.range(..earlier).all(is_first_try)
+                used == lane && self.may_pipeline_numbered(now, lane, earlier, producer)
             }
             (Some(_), Idempotence::Pending) => false,
         };
 
         (may_send && now >= self.retry_at).then_some(next_batch)
+    }
+
+    /// Whether a batch without sequence numbers may follow the `earlier` batches in flight.
+    fn may_pipeline_unnumbered(&self, earlier: usize, is_keyed: bool) -> bool {
+        let has_numbered = self.batches.iter().any(|it| it.numbers.is_some());
+        let follows_keyed = self.batches.range(..earlier).any(PartitionBatch::is_keyed);
+        let may_reorder_keys = is_keyed && follows_keyed;
+        // A retry is sent alone, or its error would never be acted on.
+        let follows_retry = self.batches.range(..earlier).any(|it| it.batch.attempts > 1);
+        !has_numbered && !follows_retry && !may_reorder_keys
+    }
+
+    /// Whether a batch of `producer` may follow the `earlier` batches in flight on `lane`.
+    fn may_pipeline_numbered(
+        &self,
+        now: Moment,
+        lane: LaneId,
+        earlier: usize,
+        producer: Producer,
+    ) -> bool {
+        let is_producer_known = self
+            .known
+            .is_some_and(|(known, at)| known == lane && now.since(at) < PIPELINING_TIME_MAX);
+
+        let next = self.next.filter(|it| it.producer_id == producer.id && !self.has_gap);
+        // Nothing is pipelined after a batch in doubt, because the broker remembers only the last
+        // five batches.
+        let is_first_try = |it: &PartitionBatch| {
+            next.is_some_and(|next| it.has_producer_of(next)) && !it.is_in_doubt()
+        };
+        is_producer_known && self.batches.range(..earlier).all(is_first_try)
     }
 
     /// Whether the batch at `index` must wait because a batch from another spool is in flight.
