@@ -58,7 +58,8 @@ impl OrderHold {
             Held::Keyed(_) => class == QueueClass::Keyed,
             Held::None => false,
         };
-        !is_held && !(self.awaits_whole_scans && adoption.expects_orphans())
+        let awaits_orphans = self.awaits_whole_scans && adoption.expects_orphans();
+        !is_held && !awaits_orphans
     }
 
     /// Returns whether the backlog has taken all orphans that existed at startup.
