@@ -13,6 +13,7 @@ import java.nio.charset.Charset;
 import java.nio.charset.StandardCharsets;
 import java.time.Instant;
 import java.util.ArrayList;
+import java.util.Arrays;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
@@ -92,6 +93,7 @@ public final class AppenderCore {
   private static final List<AppenderCore> RUNNING = new CopyOnWriteArrayList<>();
 
   private final String url;
+  private final Map<String, String> options;
   private final Lease lease;
   private final Client client;
   private final Logger logger;
@@ -113,8 +115,9 @@ public final class AppenderCore {
   /** Null unless a footer is due. */
   private Margins margins;
 
-  private AppenderCore(String url, Lease lease) {
+  private AppenderCore(String url, Map<String, String> options, Lease lease) {
     this.url = url;
+    this.options = options;
     sites = new Sites<>(this::atSite);
     site = null;
     statement = null;
@@ -132,6 +135,7 @@ public final class AppenderCore {
     this.site = site;
     this.logger = logger;
     url = original.url;
+    options = original.options;
     lease = original.lease;
     client = original.client;
     buffers = original.buffers;
@@ -171,7 +175,7 @@ public final class AppenderCore {
     String topic = stream == null || stream.isEmpty() ? null : stream;
     Lease lease = Lease.take(all, topic, margins != null, known.header(warnings), known.footer(warnings), warnings);
 
-    AppenderCore core = new AppenderCore(url == null ? Environment.variable("LOGDRIVE_URL") : url, lease);
+    AppenderCore core = new AppenderCore(url == null ? Environment.variable("LOGDRIVE_URL") : url, all, lease);
     RUNNING.add(core);
     return core;
   }
@@ -184,6 +188,12 @@ public final class AppenderCore {
   /** Returns the appender's URL, or else that of the environment, which may be empty. */
   public String url() {
     return url;
+  }
+
+  /** Returns whether the appender sets an option to this value, directly or in its URL. */
+  public boolean hasOption(String name, String value) {
+    List<String> parameters = Arrays.asList(url.split("[?&]"));
+    return value.equals(options.get(name)) || parameters.contains(name + "=" + value);
   }
 
   /** The client behind it. */

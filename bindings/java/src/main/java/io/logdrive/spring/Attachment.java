@@ -17,6 +17,8 @@ final class Attachment {
   private static RootLogger root;
   /** What the appender was last opened with. */
   private static Settings attached;
+  /** The settings of an application that has the appender but no context yet, or null. */
+  private static Settings starting;
 
   private Attachment() {}
 
@@ -67,13 +69,18 @@ final class Attachment {
     CONTEXTS.put(context, settings);
   }
 
-  /** Attaches the appender again, if a reset of the framework has removed it from an active context. Never throws. */
-  private static synchronized void restore() {
+  /** Makes {@link #restore} use these settings until the next call. Null ends that. */
+  static synchronized void keepWhileStarting(Settings settings) {
+    starting = settings;
+  }
+
+  /** Attaches the appender again, if a reset of the framework has removed it from an application. Never throws. */
+  private static synchronized void restore(boolean hasGap) {
     if (isAttached()) {
       return;
     }
 
-    Settings wanted = null;
+    Settings wanted = starting;
     for (Map.Entry<ConfigurableApplicationContext, Settings> each : CONTEXTS.entrySet()) {
       boolean isPreferred = wanted == null || each.getValue() == attached;
       if (each.getKey().isActive() && isPreferred) {
@@ -85,7 +92,10 @@ final class Attachment {
     }
 
     try {
-      attach(wanted);
+      boolean isRestored = attach(wanted);
+      if (isRestored && hasGap) {
+        warn("logging was reconfigured, and records that other threads logged meanwhile may be missing");
+      }
     } catch (RuntimeException failed) {
       warn("nothing is delivered since logging was reconfigured: " + failed.getMessage());
     }
@@ -97,7 +107,7 @@ final class Attachment {
   }
 
   /** Finds them whatever their names, and behind any wrapper. */
-  private static List<AppenderCore> ownAppenders() {
+  static synchronized List<AppenderCore> ownAppenders() {
     List<AppenderCore> cores = AppenderCore.running();
     Client ours = root == null ? null : root.latestClient();
     cores.removeIf(core -> core.client() == ours);

@@ -4,14 +4,20 @@ import io.logdrive.Client;
 import io.logdrive.log4j2.LogdriveAppender;
 import java.util.Map;
 import org.apache.logging.log4j.LogManager;
+import org.apache.logging.log4j.core.LifeCycle;
 import org.apache.logging.log4j.core.LoggerContext;
 import org.apache.logging.log4j.core.config.Configuration;
+import org.apache.logging.log4j.core.config.ConfigurationListener;
 import org.apache.logging.log4j.core.config.Property;
+import org.apache.logging.log4j.core.config.Reconfigurable;
 
 /** Log4j's root logger. */
 final class Log4jRoot implements RootLogger {
   private final LoggerContext context;
-  private final Runnable onReload;
+  private final ReloadListener onReload;
+  private final ConfigurationListener fileListener = this::reload;
+  /** The configuration that {@link #reload} is about to put in service, or null. */
+  private volatile Configuration upcoming;
   /** The configuration that was current at the latest notification. */
   private volatile Configuration seen;
   /** Null until the first is attached. */
@@ -19,14 +25,14 @@ final class Log4jRoot implements RootLogger {
   /** The configuration that has the appender, and stops it. */
   private Configuration owner;
 
-  private Log4jRoot(LoggerContext context, Runnable onReload) {
+  private Log4jRoot(LoggerContext context, ReloadListener onReload) {
     this.context = context;
     this.onReload = onReload;
     seen = context.getConfiguration();
   }
 
   /** Returns null if Log4j's API uses another framework. */
-  static RootLogger find(Runnable onReload) {
+  static RootLogger find(ReloadListener onReload) {
     Object context = LogManager.getContext(false);
     if (!(context instanceof LoggerContext)) {
       return null;
@@ -34,6 +40,7 @@ final class Log4jRoot implements RootLogger {
 
     Log4jRoot root = new Log4jRoot((LoggerContext) context, onReload);
     root.context.addPropertyChangeListener(change -> root.followConfiguration());
+    root.watchFile(root.seen);
     return root;
   }
 
@@ -42,10 +49,56 @@ final class Log4jRoot implements RootLogger {
     Configuration current = context.getConfiguration();
     if (current != seen) {
       seen = current;
+      watchFile(current);
       if (context.isStarted()) {
-        onReload.run();
+        onReload.reloaded(true);
       }
     }
+  }
+
+  /** Takes the context's place as the listener of {@code monitorInterval}: its own notification follows the switch. */
+  private void watchFile(Configuration configuration) {
+    configuration.addListener(fileListener);
+    configuration.removeListener(context);
+  }
+
+  /** Reloads as the context would, but adds the appender before the new configuration serves an event. */
+  private void reload(Reconfigurable changed) {
+    // The lock of onChange.
+    synchronized (context) {
+      try {
+        context.onChange(() -> prepare(changed.reconfigure()));
+      } finally {
+        upcoming = null;
+      }
+    }
+  }
+
+  /** Returns its argument, which is null if the file is invalid. */
+  private Configuration prepare(Configuration next) {
+    if (next == null) {
+      return null;
+    }
+
+    // The context sets these only later, and the file may refer to them.
+    Map<String, String> known = context.getConfiguration().getComponent(Configuration.CONTEXT_PROPERTIES);
+    Map<String, String> properties = next.getComponent(Configuration.CONTEXT_PROPERTIES);
+    properties.computeIfAbsent("hostName", known::get);
+    properties.computeIfAbsent("contextName", known::get);
+
+    // Creates the root logger.
+    if (next.getState() == LifeCycle.State.INITIALIZING) {
+      next.initialize();
+    }
+
+    upcoming = next;
+    onReload.reloaded(false);
+    return next;
+  }
+
+  private Configuration latestConfiguration() {
+    Configuration next = upcoming;
+    return next == null ? context.getConfiguration() : next;
   }
 
   @Override
@@ -56,9 +109,12 @@ final class Log4jRoot implements RootLogger {
       appender.stop();
     }
 
-    owner = context.getConfiguration();
+    owner = latestConfiguration();
     appender = build(url, options);
-    appender.start();
+    // A configuration starts the appenders that it has by then.
+    if (owner.isStarted()) {
+      appender.start();
+    }
     owner.addAppender(appender);
     owner.getRootLogger().addAppender(appender, null, null);
     context.updateLoggers();
@@ -80,11 +136,11 @@ final class Log4jRoot implements RootLogger {
 
   @Override
   public boolean isAttached() {
-    return latestClient() != null && owner == context.getConfiguration();
+    return latestClient() != null && owner == latestConfiguration();
   }
 
   @Override
   public Client latestClient() {
-    return appender != null && appender.isStarted() ? appender.client() : null;
+    return appender != null && !appender.isStopped() ? appender.client() : null;
   }
 }

@@ -17,18 +17,18 @@ import org.slf4j.Marker;
 final class LogbackRoot implements RootLogger, LoggerContextListener {
   private final LoggerContext context;
   private final Logger root;
-  private final Runnable onReload;
+  private final ReloadListener onReload;
   /** Null until the first is attached. */
   private volatile LogdriveAppender appender;
 
-  private LogbackRoot(LoggerContext context, Runnable onReload) {
+  private LogbackRoot(LoggerContext context, ReloadListener onReload) {
     this.context = context;
     this.onReload = onReload;
     root = context.getLogger(Logger.ROOT_LOGGER_NAME);
   }
 
   /** Returns null if SLF4J uses another framework. */
-  static RootLogger find(Runnable onReload) {
+  static RootLogger find(ReloadListener onReload) {
     ILoggerFactory factory = LoggerFactory.getILoggerFactory();
     return factory instanceof LoggerContext ? new LogbackRoot((LoggerContext) factory, onReload) : null;
   }
@@ -92,7 +92,8 @@ final class LogbackRoot implements RootLogger, LoggerContextListener {
 
   /**
    * Waits for the first log call after a new configuration has reached the root logger. Attaching in the
-   * reset would ship DEBUG records until then, and would open a client when Logback stops.
+   * reset would ship DEBUG records until then, and would open a client when Logback stops. A gap remains,
+   * because Logback stops all appenders before it reads the new configuration.
    */
   private final class ReloadWatch extends TurboFilter {
     @Override
@@ -100,7 +101,7 @@ final class LogbackRoot implements RootLogger, LoggerContextListener {
       boolean isConfigured = root.getLevel() != Level.DEBUG || root.iteratorForAppenders().hasNext();
       if (isConfigured) {
         // Before the removal, so that other threads wait for the appender too.
-        onReload.run();
+        onReload.reloaded(true);
         LogbackRoot.this.context.getTurboFilterList().remove(this);
       }
       return FilterReply.NEUTRAL;

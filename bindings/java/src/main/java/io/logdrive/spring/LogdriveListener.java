@@ -1,6 +1,8 @@
 package io.logdrive.spring;
 
 import io.logdrive.internal.AppenderCore;
+import java.util.Set;
+import java.util.TreeSet;
 import java.util.logging.Level;
 import java.util.logging.Logger;
 import org.springframework.boot.SpringApplication;
@@ -48,13 +50,20 @@ public final class LogdriveListener implements ApplicationListener<SpringApplica
 
   /** Catches the first records. It reports nothing, because an initializer may still add properties. */
   private void attachEarly(SpringApplication application, ConfigurableEnvironment environment) {
-    Settings settings = isAuxiliary(environment) ? null : Settings.of(environment);
+    if (isAuxiliary(environment)) {
+      return;
+    }
+
+    Attachment.keepWhileStarting(null);
+    Settings settings = Settings.of(environment);
     if (settings == null || ownUse.find(application, settings) != null) {
       return;
     }
 
     try {
-      Attachment.attach(settings);
+      if (Attachment.attach(settings)) {
+        Attachment.keepWhileStarting(settings);
+      }
     } catch (InvalidSettingsException | UnavailableException repeatedLater) {
       // The second attempt reports what is still wrong.
     }
@@ -66,10 +75,12 @@ public final class LogdriveListener implements ApplicationListener<SpringApplica
       return;
     }
 
+    Attachment.keepWhileStarting(null);
     Settings settings = Settings.of(context.getEnvironment());
     if (settings != null) {
       attachOrExplain(application, context, settings);
     }
+    warnOfIgnoredProperties(context.getEnvironment());
 
     boolean hasMicrometer = ClassUtils.isPresent("io.micrometer.core.instrument.MeterRegistry", getClass().getClassLoader());
     if (hasMicrometer && !AppenderCore.running().isEmpty()) {
@@ -96,6 +107,24 @@ public final class LogdriveListener implements ApplicationListener<SpringApplica
       }
     } catch (UnavailableException unavailable) {
       log(Level.WARNING, "logdrive delivers nothing: " + unavailable.getMessage());
+    }
+  }
+
+  /** A property must not change an appender that the application has declared, but one such as {@code redact} may be relied on. */
+  private static void warnOfIgnoredProperties(ConfigurableEnvironment environment) {
+    // The application has then decided which appender the properties are for.
+    if (environment.containsProperty(Settings.ENABLED)) {
+      return;
+    }
+
+    Set<String> ignored = new TreeSet<>();
+    for (AppenderCore appender : Attachment.ownAppenders()) {
+      ignored.addAll(Settings.ignoredBy(appender, environment));
+    }
+
+    if (!ignored.isEmpty()) {
+      String advice = "Pass each as an option of the appender, with <springProperty> in Logback or ${spring:...} in Log4j.";
+      log(Level.WARNING, "logdrive's appender in the logging configuration ignores " + String.join(", ", ignored) + ". " + advice);
     }
   }
 

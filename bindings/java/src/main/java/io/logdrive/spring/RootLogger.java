@@ -8,13 +8,18 @@ import org.springframework.util.ClassUtils;
 interface RootLogger {
   String APPENDER_NAME = "logdrive";
 
+  /** Is called when the framework has loaded a configuration that lacks the appender. */
+  interface ReloadListener {
+    /** {@code hasGap} is false only if no event can have missed the appender. */
+    void reloaded(boolean hasGap);
+  }
+
   /**
    * Prefers Logback, as Boot does. The class for a framework is loaded only if that is present.
    *
-   * @param onReload runs when the framework has loaded a configuration that lacks the appender
    * @throws UnavailableException if neither framework is in use
    */
-  static RootLogger find(Runnable onReload) {
+  static RootLogger find(ReloadListener onReload) {
     ClassLoader loader = RootLogger.class.getClassLoader();
     RootLogger root = null;
     if (ClassUtils.isPresent("ch.qos.logback.classic.LoggerContext", loader)) {
@@ -33,7 +38,7 @@ interface RootLogger {
   /** Adds a new appender in place of the previous one. A null URL means that of the environment. */
   void attach(String url, Map<String, String> options);
 
-  /** Returns whether the current configuration has the appender. */
+  /** Returns whether the latest configuration has the appender. */
   boolean isAttached();
 
   /** Returns the client of the latest appender, or null if that has stopped. */

@@ -1,7 +1,10 @@
 package io.logdrive.spring;
 
+import io.logdrive.internal.AppenderCore;
 import io.logdrive.internal.Environment;
+import java.util.ArrayList;
 import java.util.LinkedHashMap;
+import java.util.List;
 import java.util.Locale;
 import java.util.Map;
 import java.util.TreeMap;
@@ -74,6 +77,20 @@ final class Settings {
 
     Settings settings = new Settings(environment, properties(environment), isEnabled != null);
     return settings.url.isEmpty() ? null : settings;
+  }
+
+  /** Returns the properties, other than the URL, whose values an appender of the application has neither as options nor as variables. */
+  static List<String> ignoredBy(AppenderCore appender, ConfigurableEnvironment environment) {
+    Settings settings = new Settings(environment, properties(environment), false);
+    List<String> ignored = new ArrayList<>();
+    for (Map.Entry<String, String> each : settings.options.entrySet()) {
+      String option = each.getKey();
+      boolean isApplied = appender.hasOption(option, each.getValue()) || variable(option).equals(each.getValue());
+      if (!isApplied) {
+        ignored.add(PREFIX + "." + option.replace('_', '-'));
+      }
+    }
+    return ignored;
   }
 
   /** Returns null for the URL of the variable, which the core has to read: the other variables override its parameters. */

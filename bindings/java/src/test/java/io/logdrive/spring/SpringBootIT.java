@@ -18,6 +18,7 @@ import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.ArrayList;
 import java.util.HashMap;
+import java.util.HashSet;
 import java.util.List;
 import java.util.Map;
 import java.util.concurrent.TimeUnit;
@@ -36,6 +37,7 @@ class SpringBootIT {
 
   private static final long PATIENCE_SECONDS = 5 * Program.PATIENCE_SECONDS;
   private static final Pattern ADDRESS = Pattern.compile("listening on ([\\d.:]+)\"");
+  private static final String GAP_WARNING = "may be missing";
   private static final ObjectMapper JSON = new ObjectMapper();
 
   private final Map<String, String> variables = new HashMap<>();
@@ -186,6 +188,42 @@ class SpringBootIT {
     awaitExit(0);
 
     assertEquals(List.of("step: after two other contexts", "step: first", "step: reloaded", "step: restarted"), steps());
+    assertTrue(read("stderr").contains(GAP_WARNING), this::output);
+    receiver.verified();
+  }
+
+  @Test
+  void anEditedFileLosesNothingInLog4jAndCausesAWarningInLogback() throws Exception {
+    String log4j =
+        """
+        <Configuration monitorInterval="1">
+          <Appenders><Console name="console"><PatternLayout pattern="%m%n"/></Console></Appenders>
+          <Loggers>
+            <Root level="INFO"><AppenderRef ref="console"/></Root>
+            <Logger name="probe" level="OFF"/>
+          </Loggers>
+        </Configuration>
+        """;
+    String logback =
+        """
+        <configuration scan="true" scanPeriod="1 second">
+          <root level="INFO"/>
+          <logger name="probe" level="OFF"/>
+        </configuration>
+        """;
+    boolean isLog4j = FRAMEWORK.equals("log4j2");
+    Path file = Files.writeString(receiver.dir().resolve("watched.xml"), isLog4j ? log4j : logback);
+
+    start("job.Job", "-Dscenario=edit", "--logging.config=" + file, "--logdrive.url=" + receiver.url());
+    awaitExit(0);
+
+    List<String> missing = new ArrayList<>(read("stdout").lines().filter(it -> it.startsWith("step: ")).toList());
+    List<String> steps = steps();
+    missing.removeAll(new HashSet<>(steps));
+    assertEquals(List.of(), missing);
+    assertEquals(steps.stream().distinct().count(), steps.size());
+    assertTrue(steps.contains("step: edited"));
+    assertEquals(!isLog4j, read("stderr").contains(GAP_WARNING), read("stderr"));
     receiver.verified();
   }
 
@@ -228,11 +266,47 @@ class SpringBootIT {
   @Test
   void aWrappedAppenderOfAnotherNameGetsNoSecondOne() throws Exception {
     variables.put("LOGDRIVE_URL", receiver.url());
+    variables.put("LOGDRIVE_REDACT", "password");
+    variables.put("LOGDRIVE_ATTRIBUTES", "stage:variable");
     start("job.Job", "--logging.config=classpath:own-" + FRAMEWORK + ".xml");
     awaitExit(0);
 
     assertEquals(List.of("step: first"), steps());
     assertTrue(receiver.texts().stream().noneMatch(text -> text.startsWith("logdrive")));
+  }
+
+  @Test
+  void thePropertiesThatADeclaredAppenderIgnoresAreNamed() throws Exception {
+    String log4j =
+        """
+        <Configuration>
+          <Appenders>
+            <Logdrive name="own" url="${spring:log.server}"><Property name="linger">${spring:logdrive.linger}</Property></Logdrive>
+          </Appenders>
+          <Loggers><Root level="INFO"><AppenderRef ref="own"/></Root></Loggers>
+        </Configuration>
+        """;
+    String logback =
+        """
+        <configuration>
+          <springProperty name="server" source="log.server"/>
+          <springProperty name="linger" source="logdrive.linger"/>
+          <appender name="own" class="io.logdrive.logback.LogdriveAppender">
+            <url>${server}</url>
+            <option>linger=${linger}</option>
+          </appender>
+          <root level="INFO"><appender-ref ref="own"/></root>
+        </configuration>
+        """;
+    Path file = Files.writeString(receiver.dir().resolve("own.xml"), FRAMEWORK.equals("log4j2") ? log4j : logback);
+    variables.put("LOGDRIVE_ATTRIBUTES", "stage:variable");
+
+    start("job.Job", "--logging.config=" + file, "--log.server=" + receiver.url(), "--logdrive.linger=7ms");
+    awaitExit(0);
+
+    List<String> warnings = receiver.texts().stream().filter(text -> text.startsWith("logdrive")).toList();
+    assertEquals(1, warnings.size(), warnings::toString);
+    assertTrue(warnings.get(0).contains("ignores logdrive.redact. "), warnings::toString);
   }
 
   @Test

@@ -1,5 +1,9 @@
 package job;
 
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.nio.file.StandardCopyOption;
+import java.util.concurrent.locks.LockSupport;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 import org.springframework.boot.WebApplicationType;
@@ -21,7 +25,10 @@ public class Job {
     ConfigurableApplicationContext first = run(arguments);
     LOG.info("step: first");
 
-    if (System.getProperty("scenario", "").equals("contexts")) {
+    String scenario = System.getProperty("scenario", "");
+    if (scenario.equals("edit")) {
+      logThroughEdit(Path.of(first.getEnvironment().getProperty("logging.config")));
+    } else if (scenario.equals("contexts")) {
       run().close();
       run().close();
       LOG.info("step: after two other contexts");
@@ -43,7 +50,24 @@ public class Job {
     return new SpringApplicationBuilder(Job.class).web(WebApplicationType.NONE).run(arguments);
   }
 
-  /** Does what a changed configuration file causes. Only one framework is on the class path. */
+  /** Keeps logging while the framework's own thread reloads the file. */
+  private static void logThroughEdit(Path file) throws Exception {
+    Path edited = Files.writeString(Path.of("edited"), Files.readString(file).replace("OFF", "TRACE"));
+    Files.move(edited, file, StandardCopyOption.ATOMIC_MOVE);
+
+    Logger probe = LoggerFactory.getLogger("probe");
+    int ticksLeft = 200;
+    for (int tick = 0; ticksLeft > 0; tick++) {
+      LOG.info("step: tick {}", tick);
+      LockSupport.parkNanos(100_000);
+      if (probe.isTraceEnabled()) {
+        ticksLeft--;
+      }
+    }
+    LOG.info("step: edited");
+  }
+
+  /** Reconfigures the framework from code. Only one framework is on the class path. */
   private static void reload() throws ReflectiveOperationException {
     Object factory = LoggerFactory.getILoggerFactory();
     if (factory.getClass().getName().startsWith("ch.qos.logback.")) {

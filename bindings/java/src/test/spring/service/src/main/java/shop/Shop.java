@@ -17,7 +17,11 @@ public class Shop {
   private static final Logger LOG = LoggerFactory.getLogger(Shop.class);
 
   public static void main(String[] arguments) {
-    var context = SpringApplication.run(Shop.class, arguments);
+    SpringApplication application = new SpringApplication(Shop.class);
+    // Follows the initializer of Spring Cloud, which resets logging.
+    application.addInitializers(starting -> LOG.info("initializing"));
+
+    var context = application.run(arguments);
     SpringApplication.getShutdownHandlers().add(() -> LOG.info("shutdown handler"));
     LOG.info("listening on 127.0.0.1:{}", context.getEnvironment().getProperty("local.server.port"));
   }
