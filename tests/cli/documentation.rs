@@ -124,9 +124,11 @@ fn documented_command_lines_parse() {
 #[test]
 fn every_url_in_an_example_has_a_name() {
     let schemes = ["kafka", "receivers", "elasticsearch", "otlp", "syslog", "file", "std", "http"];
-    // An additional destination takes no name in its URL, and these commands select by name.
+    // An additional destination takes no name in its URL, Spring Boot supplies one, and these
+    // commands select by name.
     let exempt = [
         "destination.",
+        "logdrive.url=",
         "sidecar-audit",
         "logdrive drain",
         "logdrive spool",
