@@ -107,6 +107,19 @@ def test_a_stream_that_fails_is_reported_and_costs_the_server_nothing(receiver):
     assert receiver.messages() == ["hello"]
 
 
+def test_the_warning_for_a_failed_stream_names_the_console():
+    stream = io.StringIO()
+    warnings = []
+    with logging_to(stream, on_warning=warnings.append) as (logger, handler):
+        handler.handleError = lambda record: None
+        stream.close()
+        logger.error("hello")
+        handler.target.close()
+    assert [str(it) for it in warnings] == [
+        "logdrive: dropped 1 record (rejected): the console's stream is closed or has failed"
+    ]
+
+
 def test_the_line_of_a_signal_handler_survives_an_interrupted_write(programs, monkeypatch):
     monkeypatch.delenv("PYTHONUNBUFFERED", raising=False)
     rest = """

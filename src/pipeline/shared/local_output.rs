@@ -11,6 +11,7 @@ use crate::outputs::local::line::LineStyle;
 use crate::outputs::local::{FileOptions, Output, OutputOptions, Written};
 use crate::record::volume::SiteCounts;
 use crate::stats::Snapshot;
+use crate::stats::delivery::{FailureCause, ServerFailure};
 use crate::storage::spool::{DropReason, Sync};
 use crate::sys::fs::file;
 
@@ -59,6 +60,17 @@ impl LocalOutput {
     pub(crate) fn count_rejected(&self) {
         // Relaxed: a statistic.
         self.rejected.fetch_add(1, Ordering::Relaxed);
+    }
+
+    /// Returns why lines were rejected, if a binding's stream has not taken them.
+    pub(crate) fn stream_failure(&self) -> Option<ServerFailure> {
+        // Relaxed: a statistic.
+        let has_failed = self.rejected.load(Ordering::Relaxed) > 0;
+        has_failed.then(|| ServerFailure {
+            address: "console".to_owned(),
+            cause: FailureCause::ClosedPipe,
+            message: "the console's stream is closed or has failed".to_owned(),
+        })
     }
 
     /// Adds what the sender cannot know: the direct writes, and a write in which it is blocked.
