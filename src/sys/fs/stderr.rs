@@ -53,7 +53,7 @@ pub(crate) fn note_at_open() {
     let current = fingerprint();
     // Relaxed, both: publishes nothing else.
     let known = KNOWN.load(Ordering::Relaxed);
-    if known == 0 || known != current && is_redirected(FileTest::WriteOnly) {
+    if known == 0 || known != current && is_redirected_at_open() {
         KNOWN.store(current, Ordering::Relaxed);
     }
 }
@@ -65,7 +65,7 @@ pub(crate) fn note_at_open() {
 pub(crate) fn write(bytes: &[u8]) -> io::Result<()> {
     // Relaxed: publishes nothing else.
     let known = KNOWN.load(Ordering::Relaxed);
-    if known != 0 && known != fingerprint() && !is_redirected(FileTest::Appending) {
+    if known != 0 && known != fingerprint() && !is_redirected() {
         return Err(io::Error::from_raw_os_error(libc::EBADF));
     }
     stream::borrow(libc::STDERR_FILENO).write_all(bytes)
@@ -77,42 +77,44 @@ pub fn write_within(text: &str, timeout: Duration) -> io::Result<()> {
     stream::write_when_ready(libc::STDERR_FILENO, text.as_bytes(), timeout, write)
 }
 
-/// How a regular file must be open to count as a log, unless it is standard output too.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum FileTest {
-    Appending,
-    /// Appending or write-only. Programs call `freopen` with mode "w" at their start.
-    WriteOnly,
+/// Returns whether descriptor 2 looks as if the application had redirected it to a log.
+fn is_redirected() -> bool {
+    !was_opened_in_place() && !is_input_reused() && looks_like_log()
 }
 
-/// Returns whether descriptor 2 looks as if the application had redirected it to a log.
-fn is_redirected(test: FileTest) -> bool {
-    let Ok(metadata) = stream::borrow(libc::STDERR_FILENO).metadata() else { return false };
-    // `dup2` clears this flag.
-    let was_opened_in_place = flags(libc::STDERR_FILENO, libc::F_GETFD) & libc::FD_CLOEXEC != 0;
-    if was_opened_in_place || is_input_reused() {
-        return false;
-    }
+/// Like [`is_redirected`], for what programs do at their start: they call `freopen` with mode "w",
+/// or mark their streams as close-on-exec.
+fn is_redirected_at_open() -> bool {
+    let is_write_only = access_mode(libc::STDERR_FILENO) == libc::O_WRONLY;
+    let is_reopened = is_write_only && !was_opened_in_place();
+    !is_input_reused() && (is_reopened || looks_like_log())
+}
 
+/// `dup2` clears the flag that this tests.
+fn was_opened_in_place() -> bool {
+    flags(libc::STDERR_FILENO, libc::F_GETFD) & libc::FD_CLOEXEC != 0
+}
+
+fn looks_like_log() -> bool {
+    let Ok(metadata) = stream::borrow(libc::STDERR_FILENO).metadata() else { return false };
     let kind = metadata.file_type();
     if !kind.is_file() {
         return kind.is_char_device() || kind.is_fifo();
     }
 
-    let status = flags(libc::STDERR_FILENO, libc::F_GETFL);
-    let appends = status & libc::O_APPEND != 0;
-    let is_write_only = status & libc::O_ACCMODE == libc::O_WRONLY;
-    if appends || test == FileTest::WriteOnly && is_write_only {
-        return true;
-    }
-    stream::fingerprint(libc::STDOUT_FILENO) == Some(fingerprint())
+    let appends = flags(libc::STDERR_FILENO, libc::F_GETFL) & libc::O_APPEND != 0;
+    appends || stream::fingerprint(libc::STDOUT_FILENO) == Some(fingerprint())
 }
 
 /// Returns whether descriptor 0 is a file that is open for writing. A program that has closed its
 /// standard streams gets that number first.
 fn is_input_reused() -> bool {
     let is_file = stream::borrow(libc::STDIN_FILENO).metadata().is_ok_and(|it| it.is_file());
-    is_file && flags(libc::STDIN_FILENO, libc::F_GETFL) & libc::O_ACCMODE != libc::O_RDONLY
+    is_file && access_mode(libc::STDIN_FILENO) != libc::O_RDONLY
+}
+
+fn access_mode(number: RawFd) -> libc::c_int {
+    flags(number, libc::F_GETFL) & libc::O_ACCMODE
 }
 
 /// Returns the descriptor's flags or its status flags, or all bits after a failure.
