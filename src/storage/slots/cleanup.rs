@@ -29,6 +29,7 @@ pub(crate) fn remove_unused(dir: &Path) -> io::Result<()> {
     match fs::remove_dir(dir) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
         _removed_or_absent => {
+            remove_stats_file(dir);
             remove_unused_above(dir);
             Ok(())
         }
@@ -38,6 +39,9 @@ pub(crate) fn remove_unused(dir: &Path) -> io::Result<()> {
 /// Removes a directory that holds no data. The lock file is removed last.
 pub(crate) fn remove_empty(dir: &Path) -> io::Result<()> {
     if is_empty_but_for_the_lock(dir) {
+        // If the process ends between the two removals, a scan finds only what has a directory.
+        remove_stats_file(dir);
+
         remove_if_exists(&dir.join(DESTINATION_FILE))?;
         remove_if_exists(&dir.join(LOCK_FILE))?;
         match fs::remove_dir(dir) {
@@ -56,25 +60,28 @@ pub(crate) fn remove_empty(dir: &Path) -> io::Result<()> {
 /// there, the next scan removes the directory.
 pub(crate) fn remove_emptied(dir: &Path) {
     if fs::remove_dir(dir).is_ok() {
+        remove_stats_file(dir);
         remove_unused_above(dir);
     }
 }
 
-/// Cleans up after the slot directory `slot_dir` has been removed. This removes the slot's
-/// statistics file, which is stored elsewhere. It also removes the parents of `slot_dir` up to the
-/// application's directory, if no slots remain in them.
+/// Removes the parents of the removed `slot_dir` up to the application's directory, if no slots
+/// remain in them.
 fn remove_unused_above(slot_dir: &Path) {
     let application_dir = application_dir(slot_dir);
-    if let Some(instance) = instance_of(slot_dir) {
-        stats_file::remove(application_dir, instance);
-    }
-
     for dir in slot_dir.ancestors().skip(1).take_while(|dir| dir.starts_with(application_dir)) {
         // This fails while other slots exist.
         let is_gone = remove_dir(dir) || (remove_leftover_markers(dir) && remove_dir(dir));
         if !is_gone {
             return;
         }
+    }
+}
+
+/// The statistics file is stored outside the slot's directory.
+fn remove_stats_file(slot_dir: &Path) {
+    if let Some(instance) = instance_of(slot_dir) {
+        stats_file::remove(application_dir(slot_dir), instance);
     }
 }
 
