@@ -142,7 +142,7 @@ mod tests {
     use crate::config::Config;
 
     fn warnings(url: &str) -> String {
-        Config::from_url(url).unwrap().settings().unwrap().client.ignored_variables.join("\n")
+        Config::from_url(url).unwrap().settings().unwrap().client.config_warnings.join("\n")
     }
 
     #[test]
@@ -188,6 +188,6 @@ mod tests {
     fn a_level_that_another_source_overrides_causes_no_warning() {
         let mut config = Config::from_url("stdout://?level=warn").unwrap();
         config.load_environment([("LOGDRIVE_LEVEL", "warm")]).unwrap();
-        assert_eq!(config.settings().unwrap().client.ignored_variables, [""; 0]);
+        assert_eq!(config.settings().unwrap().client.config_warnings, [""; 0]);
     }
 }

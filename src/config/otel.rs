@@ -71,7 +71,7 @@ impl Otel {
     }
 
     fn warn_of_quotes(&self, config: &mut Config, variable: &str) {
-        config.groups.client.ignored_variables.extend(self.warnings.get(variable).cloned());
+        config.groups.client.config_warnings.extend(self.warnings.get(variable).cloned());
     }
 
     /// Returns the name and value of `OTEL_EXPORTER_OTLP_LOGS_<suffix>` or, if that is unset, of
@@ -257,7 +257,7 @@ impl Otel {
 }
 
 fn ignore(config: &mut Config, what: &str, cause: &str) {
-    config.groups.client.ignored_variables.push(format!("ignoring {what}: {cause}"));
+    config.groups.client.config_warnings.push(format!("ignoring {what}: {cause}"));
 }
 
 /// Returns the warning for an inferred endpoint whose settings have failed with `error`.

@@ -89,7 +89,7 @@ pub(super) fn resolve(config: &Config, target: &Target) -> Result<Config, Config
 
     let client = &mut resolved.groups.client;
     if !ignored.is_empty() && !client.is_in_memory {
-        client.ignored_variables.push(format!(
+        client.config_warnings.push(format!(
             "ignoring {} from a replaced URL, such as LOGDRIVE_URL; set the options that the new \
              URL needs in that URL, and use `logdrive drain` for any records that were spooled \
              with the old ones",

@@ -60,7 +60,7 @@ pub(crate) fn rotate_on_open(client: &mut Settings) -> Vec<OpenLock> {
         }
     }
 
-    client.client.ignored_variables.append(&mut warnings);
+    client.client.config_warnings.append(&mut warnings);
     locks
 }
 

@@ -170,8 +170,8 @@ fn an_inferred_endpoint_that_is_off_or_unusable_leaves_standard_error() {
         let found = settings("", &[(ENDPOINT, "https://h"), for_servers, variable]).unwrap();
         assert_eq!(found.local.place.unwrap().to_string(), "stderr", "{variable:?}");
         match warning {
-            Some(cause) => assert!(found.client.ignored_variables[0].contains(cause)),
-            None => assert_eq!(found.client.ignored_variables, [""; 0]),
+            Some(cause) => assert!(found.client.config_warnings[0].contains(cause)),
+            None => assert_eq!(found.client.config_warnings, [""; 0]),
         }
     }
 
@@ -199,12 +199,10 @@ fn otel_headers_go_only_to_their_endpoint() {
     }
     for (text, expected, warnings) in [("fields=a,b", "fields=a,b;", 0), ("a=%", "", 1)] {
         let found = settings("otlp+https://h", &[variables[0], (HEADERS, text)]).unwrap();
-        assert_eq!((&*headers(&found), found.client.ignored_variables.len()), (expected, warnings));
+        assert_eq!((&*headers(&found), found.client.config_warnings.len()), (expected, warnings));
     }
     let unpaired = settings("otlp://h/t", &variables[1..]).unwrap();
-    assert!(
-        headers(&unpaired).is_empty() && unpaired.client.ignored_variables[0].contains(HEADERS)
-    );
+    assert!(headers(&unpaired).is_empty() && unpaired.client.config_warnings[0].contains(HEADERS));
     let invalid = [variables[0], (HEADERS, "a=hunter2%0Ab")];
     let error = settings("otlp://", &invalid).unwrap_err().to_string();
     assert!(error.contains(HEADERS) && !error.contains("hunter2"), "{error}");
@@ -223,7 +221,7 @@ fn options_override_otel_variables() {
     let found = settings("otlp://?attributes=a:0,host:z&tls.ca_file=/own.pem", &variables).unwrap();
     let expected = [("a", "0"), ("host", "z"), ("service.name", "My Shop"), ("b", "2,3")];
     assert_eq!(Vec::from_iter(found.batch.common_attributes()), expected);
-    assert!(found.client.ignored_variables[0].contains("`long`"));
+    assert!(found.client.config_warnings[0].contains("`long`"));
     assert_eq!(found.acknowledgement_deadline(), Duration::from_secs(2));
     assert_eq!(found.tls.ca_file, Some("/own.pem".into()));
 }

@@ -51,7 +51,7 @@ fn a_quoted_variable_is_used_without_its_quotes_and_causes_a_warning() {
     for (url, name, value) in cases {
         for quoted in [format!("\"{value}\""), format!("'{value}'\r")] {
             let mut settings = settings_with(url, &[(name, &quoted)]);
-            let warnings = std::mem::take(&mut settings.client.ignored_variables).concat();
+            let warnings = std::mem::take(&mut settings.client.config_warnings).concat();
             assert_eq!(settings, settings_with(url, &[(name, value)]), "{name}");
             assert!(warnings.contains(&format!("{name} is in quotes")), "{name}: {warnings}");
             assert!(!warnings.contains("hush"), "{warnings}");
@@ -64,12 +64,12 @@ fn quotes_that_do_not_enclose_the_value_stay() {
     for layout in [r#""{level}" "{message}""#, r#""{message}'"#, r#"{level} "{message}""#] {
         let settings = settings_with("stdout://", &[("LOGDRIVE_LAYOUT", layout)]);
         assert_eq!(settings.local.layout.as_deref(), Some(layout));
-        assert_eq!(settings.client.ignored_variables, [""; 0]);
+        assert_eq!(settings.client.config_warnings, [""; 0]);
     }
 }
 
 #[test]
 fn a_quoted_variable_of_another_sdk_causes_no_warning() {
     let settings = settings_with(KAFKA, &[("OTEL_SERVICE_NAME", "'shop'")]);
-    assert_eq!(settings.client.ignored_variables, [""; 0]);
+    assert_eq!(settings.client.config_warnings, [""; 0]);
 }

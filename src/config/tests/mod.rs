@@ -91,7 +91,7 @@ fn a_replaced_url_does_not_send_records_to_its_own_servers() {
         let mut config = Config::from_url(new).unwrap();
         config.load_environment([("LOGDRIVE_URL", old)]).unwrap();
         let mut settings = config.settings().unwrap();
-        settings.client.ignored_variables.clear();
+        settings.client.config_warnings.clear();
         settings
     };
     for query in ["discovery=file&discovery.file=/hosts", "standby=h3:9092"] {
@@ -242,7 +242,7 @@ fn unknown_names_name_the_nearest_known_one() {
     assert_eq!(url, "URL: unknown option `lingr`; did you mean `linger`?");
     let pairs = variables([("LOGDRIVE_LINGR", "1ms")]);
     config.load_environment(pairs).unwrap();
-    let environment = config.settings().unwrap().client.ignored_variables.concat();
+    let environment = config.settings().unwrap().client.config_warnings.concat();
     assert!(environment.contains("did you mean `LOGDRIVE_LINGER`?"), "{environment}");
     let file = file("[ring]\nthread_max = 3");
     let from_file = message(config.load_file(file.path()).unwrap_err());

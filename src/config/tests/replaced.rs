@@ -32,7 +32,7 @@ fn replacements(old: &str, new: &str) -> [Config; 3] {
 #[track_caller]
 fn assert_means(config: &Config, url: &str) -> String {
     let mut settings = config.settings().unwrap();
-    let warnings = std::mem::take(&mut settings.client.ignored_variables);
+    let warnings = std::mem::take(&mut settings.client.config_warnings);
     assert_eq!(settings, with(url, &[]).unwrap(), "{url}");
     warnings.concat()
 }
@@ -158,7 +158,7 @@ fn a_destination_keeps_the_credentials_of_its_replaced_url_only_for_the_same_ser
             config.load_environment([variable.clone()]).unwrap();
             let settings = config.settings().unwrap();
             assert_eq!(settings.destinations[1].sasl.password_file.is_some(), is_kept);
-            assert_eq!(settings.client.ignored_variables.is_empty(), is_kept);
+            assert_eq!(settings.client.config_warnings.is_empty(), is_kept);
         }
     }
 }

@@ -55,12 +55,12 @@ impl Warnings {
         let monitors = destinations.map(|it| Monitor::new(it.spool.dir.is_some())).collect();
 
         let settings = &settings.client;
-        let ignored = settings.ignored_variables.iter().filter(|_| settings.warnings).cloned();
+        let messages = settings.config_warnings.iter().filter(|_| settings.warnings).cloned();
         let kind = WarningKind::Configuration;
         let state = Mutex::new(State {
             sink: settings.warning_sink.clone(),
             monitors,
-            pending: ignored.map(|message| Warning { kind, count: 0, message }).collect(),
+            pending: messages.map(|message| Warning { kind, count: 0, message }).collect(),
             is_dispatching: false,
             dispatcher: None,
             thread: ManuallyDrop::new(None),

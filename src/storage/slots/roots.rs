@@ -35,7 +35,7 @@ pub(crate) fn with_usable_spool_dir(settings: Arc<Settings>) -> Arc<Settings> {
         }
     }
 
-    usable.client.ignored_variables.push(format!(
+    usable.client.config_warnings.push(format!(
         "user {} may not write to spool.dir={}, so a reboot would lose waiting records; make that \
          user its owner",
         file::effective_user(),

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 
 use crate::sys::fs::descriptor::{Descriptor, duplicate_high};
 use crate::sys::fs::file_id::FileId;
-use crate::sys::fs::stream::borrow;
+use crate::sys::fs::stream::{appends, borrow, was_opened_in_place};
 use crate::sys::process::fork;
 
 /// The major number of devices such as `/dev/ptmx`, each opening of which may be another terminal.
@@ -152,11 +152,7 @@ impl PinnedStream {
         }
 
         let number = self.stream.number;
-        // SAFETY: both calls only read the descriptor's flags.
-        let (status, flags) =
-            unsafe { (libc::fcntl(number, libc::F_GETFL), libc::fcntl(number, libc::F_GETFD)) };
-        // `dup2` clears close-on-exec. A failure returns -1, which has that flag set.
-        if status & libc::O_APPEND == 0 || flags & libc::FD_CLOEXEC != 0 {
+        if !appends(number) || was_opened_in_place(number) {
             return false;
         }
 

@@ -6,7 +6,7 @@
 
 use std::fs::File;
 use std::io::{self, Write};
-use std::os::fd::{AsRawFd, RawFd};
+use std::os::fd::AsRawFd;
 use std::os::unix::fs::FileTypeExt;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
@@ -79,20 +79,15 @@ pub fn write_within(text: &str, timeout: Duration) -> io::Result<()> {
 
 /// Returns whether descriptor 2 looks as if the application had redirected it to a log.
 fn is_redirected() -> bool {
-    !was_opened_in_place() && !is_input_reused() && looks_like_log()
+    !stream::was_opened_in_place(libc::STDERR_FILENO) && !is_input_reused() && looks_like_log()
 }
 
 /// Like [`is_redirected`], for what programs do at their start: they call `freopen` with mode "w",
 /// or mark their streams as close-on-exec.
 fn is_redirected_at_open() -> bool {
-    let is_write_only = access_mode(libc::STDERR_FILENO) == libc::O_WRONLY;
-    let is_reopened = is_write_only && !was_opened_in_place();
+    let is_write_only = stream::access_mode(libc::STDERR_FILENO) == libc::O_WRONLY;
+    let is_reopened = is_write_only && !stream::was_opened_in_place(libc::STDERR_FILENO);
     !is_input_reused() && (is_reopened || looks_like_log())
-}
-
-/// `dup2` clears the flag that this tests.
-fn was_opened_in_place() -> bool {
-    flags(libc::STDERR_FILENO, libc::F_GETFD) & libc::FD_CLOEXEC != 0
 }
 
 fn looks_like_log() -> bool {
@@ -102,23 +97,13 @@ fn looks_like_log() -> bool {
         return kind.is_char_device() || kind.is_fifo();
     }
 
-    let appends = flags(libc::STDERR_FILENO, libc::F_GETFL) & libc::O_APPEND != 0;
-    appends || stream::fingerprint(libc::STDOUT_FILENO) == Some(fingerprint())
+    stream::appends(libc::STDERR_FILENO)
+        || stream::fingerprint(libc::STDOUT_FILENO) == Some(fingerprint())
 }
 
 /// Returns whether descriptor 0 is a file that is open for writing. A program that has closed its
 /// standard streams gets that number first.
 fn is_input_reused() -> bool {
     let is_file = stream::borrow(libc::STDIN_FILENO).metadata().is_ok_and(|it| it.is_file());
-    is_file && access_mode(libc::STDIN_FILENO) != libc::O_RDONLY
-}
-
-fn access_mode(number: RawFd) -> libc::c_int {
-    flags(number, libc::F_GETFL) & libc::O_ACCMODE
-}
-
-/// Returns the descriptor's flags or its status flags, or all bits after a failure.
-fn flags(number: RawFd, command: libc::c_int) -> libc::c_int {
-    // SAFETY: both commands take no argument, and only read.
-    unsafe { libc::fcntl(number, command) }
+    is_file && stream::access_mode(libc::STDIN_FILENO) != libc::O_RDONLY
 }

@@ -29,6 +29,25 @@ pub(in crate::sys) fn fingerprint(number: RawFd) -> Option<u32> {
     Some((mixed ^ (mixed >> 32)) as u32)
 }
 
+/// Returns whether descriptor `number` was not redirected with `dup2`, which clears close-on-exec.
+pub(in crate::sys) fn was_opened_in_place(number: RawFd) -> bool {
+    flags(number, libc::F_GETFD) & libc::FD_CLOEXEC != 0
+}
+
+pub(in crate::sys) fn appends(number: RawFd) -> bool {
+    flags(number, libc::F_GETFL) & libc::O_APPEND != 0
+}
+
+pub(in crate::sys) fn access_mode(number: RawFd) -> libc::c_int {
+    flags(number, libc::F_GETFL) & libc::O_ACCMODE
+}
+
+/// Returns the descriptor's flags or its status flags, or all bits after a failure.
+fn flags(number: RawFd, command: libc::c_int) -> libc::c_int {
+    // SAFETY: both commands take no argument, and only read.
+    unsafe { libc::fcntl(number, command) }
+}
+
 /// Waits up to `timeout_ms` for `stream` to become writable. Returns true if a write of `bytes`
 /// bytes would now make progress or fail at once.
 ///

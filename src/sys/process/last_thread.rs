@@ -1,7 +1,8 @@
 //! Ends the process once only our threads are left, as it would have ended without them.
 //!
 //! The application's last thread may call `pthread_exit`, or a seccomp filter may kill it. Our
-//! threads block all signals, so only SIGKILL could then end the process. The check needs `/proc`.
+//! threads block all asynchronous signals, so only SIGKILL could then end the process. The check
+//! needs `/proc`.
 
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
