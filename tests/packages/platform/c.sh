@@ -4,7 +4,8 @@ sources=$(cd "$(dirname "$0")" && pwd)
 . "$(dirname "$0")/../person"
 
 cp "$sources/service.c" .
-awk '/^```c$/ { inside = 1; next } /^```$/ { inside = 0 } inside' logdrive/share/doc/logdrive/bindings/c/README.md |
+sed -n '/^## Direct calls in C$/,/^```$/p' logdrive/share/doc/logdrive/bindings/c/README.md |
+    sed '1,/^```c$/d; $d' |
     sed "s|\"receivers://[^\"]*|\"$(url shop | sed 's/&/\\&/g')|" >readme.c
 grep -qF "$address" readme.c
 cat >CMakeLists.txt <<'CMAKE'
