@@ -121,9 +121,10 @@ class SpringBootIT {
     return JSON.readTree(request("GET", "/actuator/metrics/logdrive." + name)).at("/measurements/0/value").asLong();
   }
 
-  private void awaitDelivery() throws IOException, InterruptedException {
+  /** A meter counts a record only once the batcher has polled its ring. */
+  private void awaitConsoleIn(String counter) throws IOException, InterruptedException {
     long end = System.nanoTime() + TimeUnit.SECONDS.toNanos(PATIENCE_SECONDS);
-    while (meter("records.delivered") < console().size()) {
+    while (meter(counter) < console().size()) {
       assertFalse(process.waitFor(100, TimeUnit.MILLISECONDS) || System.nanoTime() > end, this::output);
     }
   }
@@ -142,6 +143,7 @@ class SpringBootIT {
     start("shop.Shop", "--spring.profiles.active=production", "--log.server=" + receiver.url());
     awaitAddress();
     request("GET", "/order/1");
+    awaitConsoleIn("records.accepted");
     assertEquals(console().size(), meter("records.accepted"));
     assertEquals(1, meter("crash.safe"));
     try (Stream<Path> spool = Files.walk(receiver.dir().resolve("spool"))) {
@@ -153,7 +155,7 @@ class SpringBootIT {
     Program.await("a warning of the outage", () -> output().contains("cannot deliver"));
     assertTrue(request("GET", "/actuator/health").contains("\"status\":\"UP\""));
     receiver.restart();
-    awaitDelivery();
+    awaitConsoleIn("records.delivered");
 
     process.destroy();
     awaitExit(143);
