@@ -31,6 +31,8 @@ const ABANDON_TIME: u64 = 3 * SECOND;
 /// How far back from the end of a file to search for the start of its last line.
 const LOOK_BACK_BYTES: u64 = 64 << 10;
 const PADDING_BLOCK_BYTES: u64 = 512;
+/// An offset that no content reaches, which asks an inspection only for the end.
+const BEYOND_END: u64 = u64::MAX;
 
 /// Replaces `out` with the bytes of `range` that exist.
 pub(crate) fn read_range(
@@ -49,10 +51,15 @@ pub(crate) fn read_range(
     Ok(())
 }
 
+/// Reads up to `length` bytes before offset `end`.
 fn before(file: &File, end: u64, length: u64) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     read_range(file, end.saturating_sub(length)..end, &mut bytes)?;
     Ok(bytes)
+}
+
+fn first_bytes(file: &File, length: u64) -> io::Result<Vec<u8>> {
+    before(file, length, length)
 }
 
 /// Returns `size` without the trailing NULs that a preallocating writer has yet to fill.
@@ -80,7 +87,7 @@ pub(crate) fn data_length(file: &File, size: u64) -> io::Result<u64> {
     }
 
     // In UTF-16LE, the last character may end with a NUL.
-    let unit = Charset::detect(&before(file, 8, 8)?, &[], None).unit_bytes();
+    let unit = Charset::detect(&first_bytes(file, 8)?, &[], None).unit_bytes();
     Ok(length.next_multiple_of(unit as u64))
 }
 
@@ -109,6 +116,7 @@ struct ContentEnd {
 struct Job {
     id: FileId,
     archive: Archive,
+    /// How many bytes of the content have been inspected.
     offset: u64,
 }
 
@@ -133,8 +141,9 @@ impl Inspector {
 
     /// Decompresses the next `STEP_BYTES` of the current archive, or starts on the next queued one.
     pub(crate) fn step(&mut self, handles: &Handles) {
-        let job = self.job.take().or_else(|| self.start(handles));
-        self.job = job.and_then(|job| self.advance(job));
+        if let Some(job) = self.job.take().or_else(|| self.start(handles)) {
+            self.advance(job);
+        }
     }
 
     /// Opens the next queued archive. Returns `None` if there is none or it cannot be opened. In
@@ -148,25 +157,38 @@ impl Inspector {
         Some(Job { id, archive, offset: 0 })
     }
 
-    fn advance(&mut self, mut job: Job) -> Option<Job> {
-        let inspection = self.inspections.get_mut(&job.id)?;
-        let start = job.offset.saturating_sub(Mark::BYTES as u64);
-        let goal = job.offset + STEP_BYTES as u64;
-        let bytes = job.archive.read(start, (goal - start) as usize)?;
-        let end = start + bytes.len() as u64;
+    /// Decompresses the next `STEP_BYTES` of `job`, and saves the windows that end in them. Puts
+    /// the job back into `self.job` if there is more to decompress.
+    fn advance(&mut self, mut job: Job) {
+        let Some(inspection) = self.inspections.get_mut(&job.id) else {
+            // `sweep` has dropped the inspection, which cancels the job.
+            return;
+        };
 
-        let offsets = inspection.wanted.range(job.offset..=end).copied();
-        for offset in offsets.chain((end < goal).then_some(end)) {
-            let window = fingerprint::suffix(&bytes[..(offset - start) as usize], Mark::BYTES);
-            inspection.windows.insert(offset, window.to_vec());
+        // The read overlaps the previous step, in which a window may begin. It skips nothing, so
+        // it never has to be repeated.
+        let read_start = job.offset.saturating_sub(Mark::BYTES as u64);
+        let overlap_bytes = (job.offset - read_start) as usize;
+        let requested_bytes = overlap_bytes + STEP_BYTES;
+        let Some(bytes) = job.archive.read(read_start, requested_bytes) else { return };
+        let read_end = read_start + bytes.len() as u64;
+
+        let window_before = |offset: u64| {
+            let preceding = &bytes[..(offset - read_start) as usize];
+            fingerprint::suffix(preceding, Mark::BYTES).to_vec()
+        };
+        for &offset in inspection.wanted.range(job.offset..=read_end) {
+            inspection.windows.insert(offset, window_before(offset));
         }
 
-        if end < goal {
+        let is_at_end = bytes.len() < requested_bytes;
+        if is_at_end {
+            inspection.windows.insert(read_end, window_before(read_end));
             let damage = job.archive.damage.map(|error| error.to_string());
-            inspection.end = Some(ContentEnd { length: end, damage });
-            return None;
+            inspection.end = Some(ContentEnd { length: read_end, damage });
+        } else {
+            self.job = Some(Job { offset: read_end, ..job });
         }
-        Some(Job { offset: end, ..job })
     }
 
     /// Returns the result of decompressing `file`, which includes the bytes just before `offset`
@@ -284,7 +306,7 @@ impl Contents for DiskContents<'_> {
         let is_young = self.is_young(found);
         self.ask(found, |file, compression| {
             let Some(compression) = compression else {
-                return before(file, length_of(file)?.min(Head::BYTES as u64), u64::MAX);
+                return first_bytes(file, length_of(file)?.min(Head::BYTES as u64));
             };
             let mut archive = Archive::new(file, compression)?;
             let prefix = archive.read(0, Head::BYTES).unwrap_or_default().to_vec();
@@ -303,7 +325,7 @@ impl Contents for DiskContents<'_> {
             return self.ask(found, |file, _| mark_at(file, length_of(file)?));
         }
 
-        let inspection = self.inspector.result(found, u64::MAX, self.now)?;
+        let inspection = self.inspector.result(found, BEYOND_END, self.now)?;
         if let Some(ContentEnd { damage: Some(damage), .. }) = &inspection.end {
             self.failures.insert(found.id, format!("the archive is damaged: {damage}"));
         }
@@ -333,7 +355,7 @@ impl Contents for DiskContents<'_> {
             // An even offset is the start of a code unit in every encoding.
             let start = length.saturating_sub(LOOK_BACK_BYTES) & !1;
             let bytes = before(file, length, length - start)?;
-            let prefix = before(file, Mark::BYTES as u64, u64::MAX)?;
+            let prefix = first_bytes(file, Mark::BYTES as u64)?;
 
             let last =
                 Charset::detect(&prefix, &bytes, rule.format.encoding).line_ends(&bytes).last();

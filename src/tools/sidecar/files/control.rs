@@ -204,7 +204,10 @@ impl Control {
             (Notice::Unobserved { .. }, None) => {
                 self.update(|status| status.metrics.unobserved_changes += 1)
             }
-            (_, None) => return self.warn(path, &notice.to_string()),
+            (_, None) => {
+                self.warn(path, &notice.to_string());
+                return;
+            }
         }
 
         self.update(|status| status.has_missed = true);

@@ -88,7 +88,7 @@ impl Walk {
         let mut walk = Self { matches: BTreeSet::from([PathBuf::new()]), ..Self::default() };
         for component in glob {
             let text = component.to_string_lossy();
-            let pattern = Pattern::new(&text).ok().filter(|_| has_wildcard(&text));
+            let pattern = if has_wildcard(&text) { Pattern::new(&text).ok() } else { None };
             for parent in std::mem::take(&mut walk.matches) {
                 match &pattern {
                     Some(_) if text == "**" => walk.descend(parent),

@@ -206,7 +206,7 @@ impl Scan<'_> {
         let glob = Path::new(rule.pattern.as_str());
         let mut walk = Walk::new(glob.parent().unwrap_or(glob));
         let name = names::of(glob);
-        let pattern = Pattern::new(&name).ok().filter(|_| globs::has_wildcard(&name));
+        let pattern = if globs::has_wildcard(&name) { Pattern::new(&name).ok() } else { None };
 
         let mut found = Match::Nothing;
         for dir in walk.matches.iter().filter(|dir| !rule.excludes_directory(dir)) {
@@ -245,30 +245,38 @@ impl Scan<'_> {
                 format!("is a directory; use a glob such as '{}'", glob.join("*.log").display()),
             );
         }
-        match self.listing.warnings.get(warned) {
-            _ if found == Match::Followed => {}
-            Some((path, text)) => {
-                self.listing.problem = Some(format!("{}: {text}", path.display()))
+
+        if found != Match::Followed {
+            match self.listing.warnings.get(warned) {
+                Some((path, text)) => {
+                    self.listing.problem = Some(format!("{}: {text}", path.display()))
+                }
+                None => self.warn_of_no_match(glob, found, is_first),
             }
-            None if names::is_compressed(&name) => {
-                self.warn(
-                    glob,
-                    "compressed files are read only as rotations; name the live log file",
-                );
-            }
-            None if is_first && found == Match::Compressed => self.warn(
-                glob,
-                "only compressed files match, which are read only as rotations of a live log file; \
-                 send them with `logdrive ship`",
-            ),
-            None if is_first && found == Match::Excluded => {
-                self.warn(glob, "only excluded files match")
-            }
-            None if is_first => self.warn(glob, "no file matches yet"),
-            None => {}
         }
 
         self.listing.directories.extend(walk.parents.into_iter().chain(walk.matches));
+    }
+
+    /// Explains why `glob` matches no file to follow.
+    fn warn_of_no_match(&mut self, glob: &Path, found: Match, is_first: bool) {
+        if names::is_compressed(&names::of(glob)) {
+            self.warn(glob, "compressed files are read only as rotations; name the live log file");
+            return;
+        }
+        if !is_first {
+            return;
+        }
+
+        let text = if found == Match::Compressed {
+            "only compressed files match, which are read only as rotations of a live log file; \
+             send them with `logdrive ship`"
+        } else if found == Match::Excluded {
+            "only excluded files match"
+        } else {
+            "no file matches yet"
+        };
+        self.warn(glob, text);
     }
 
     /// Adds `path` if it is a file to follow.
@@ -337,7 +345,10 @@ impl Scan<'_> {
         let originals = names::originals(&names::of(path));
         let followed = originals.iter().filter_map(|(name, style)| {
             let beside = dir.join(name);
-            let above = || self.target(&dir.parent()?.join(name)).filter(|_| !beside.exists());
+            let above = || {
+                let target = self.target(&dir.parent()?.join(name))?;
+                if beside.exists() { None } else { Some(target) }
+            };
             Some((self.target(&beside).or_else(above)?, *style))
         });
         let mut origins: Vec<_> = followed.collect();

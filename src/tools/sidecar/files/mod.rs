@@ -199,7 +199,8 @@ impl Files {
     }
 
     fn running(&mut self) -> Option<&mut Tailer> {
-        self.tailer.as_mut().filter(|_| !self.control.is_stopped())
+        let tailer = self.tailer.as_mut()?;
+        if self.control.is_stopped() { None } else { Some(tailer) }
     }
 
     fn tell_pauses(&mut self) {

@@ -91,9 +91,16 @@ impl ReadQueue {
                     self.defer(number, now);
                     return Some((known.clone(), Some(last.clone())));
                 }
-                _ if older.iter().any(is_moving) => self.defer(number, now),
-                _ if now.since(since) >= WAIT_MAX => return Some((known.clone(), None)),
-                _ => self.defer(number, since),
+                _ => {}
+            }
+
+            // The wait starts again whenever an older generation makes progress.
+            if older.iter().any(is_moving) {
+                self.defer(number, now);
+            } else if now.since(since) >= WAIT_MAX {
+                return Some((known.clone(), None));
+            } else {
+                self.defer(number, since);
             }
         }
     }

@@ -30,6 +30,9 @@ use crate::tools::sidecar::files::{Now, SECOND, names};
 pub(crate) const TIME_SLACK: u64 = 2 * SECOND;
 /// The longest expected delay between the rotation of a file and its compression, in nanoseconds.
 const COMPRESSION_DELAY_MAX: u64 = 600 * SECOND;
+/// The longest expected delay between the rotation of an uncompressed file and its last
+/// modification, in nanoseconds.
+const LAST_WRITE_DELAY_MAX: u64 = SECOND;
 /// The longest expected delay between the copy and the truncation in logrotate's `copytruncate`
 /// mode, in nanoseconds.
 const TRUNCATION_DELAY_MAX: u64 = 8 * SECOND;
@@ -139,6 +142,20 @@ enum Extent {
     Shorter,
 }
 
+/// When a file that is named like a rotation was modified, relative to the scans of its log.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Recency {
+    /// Before the time up to which scans have seen all rotations. If the log was never scanned,
+    /// more than [`TIME_SLACK`] ago.
+    Old,
+    /// Recently, but the log was never scanned. Rotations from before the first scan are skipped.
+    JustBeforeFirstScan,
+    /// Since the time up to which scans have seen all rotations, so it may be a missed rotation.
+    New,
+}
+
+/// The state of one call of [`reconcile`]. In its methods, `index` identifies a file by its
+/// position in `files`, and `number` identifies a generation in `table` by its checkpoint number.
 struct Pass<'a> {
     table: &'a mut Table,
     listing: &'a Listing,
@@ -163,9 +180,10 @@ struct Pass<'a> {
 }
 
 impl<'a> Pass<'a> {
+    /// Returns the listed file that holds the content of `known`, if it has been located.
     fn holder(&self, known: &Generation) -> Option<&'a ListedFile> {
-        let index = self.listing.by_id.get(&known.saved.id).filter(|_| known.location.is_some());
-        index.map(|index| &self.files[*index])
+        let index = *self.listing.by_id.get(&known.saved.id)?;
+        if known.location.is_some() { Some(&self.files[index]) } else { None }
     }
 
     fn notify(&mut self, path: &Arc<Path>, notice: Notice) {
@@ -449,23 +467,37 @@ impl<'a> Pass<'a> {
         }
 
         let end = self.contents.end(file)?;
-        let may_be_longer = match saved.state {
-            State::Active | State::Lost => true,
-            _ => {
-                verified_bytes(known) >= DISTINCTIVE_BYTES
-                    || (saved.state == State::Drained && self.is_unique(known))
-            }
-        };
-        let fits = end.offset == saved.end.offset
-            || (end.offset > saved.end.offset && may_be_longer && !self.is_copy(file, &prefix)?);
-
-        if fits {
-            if replaces(file, known) {
-                self.notify(&saved.path, Notice::Replaced);
-            }
-            self.assign_sampled(saved.number, index, &prefix, end);
+        if end.offset < saved.end.offset {
+            return Ok(false);
         }
-        Ok(fits)
+
+        if end.offset > saved.end.offset {
+            if !self.may_have_grown(known) {
+                return Ok(false);
+            }
+            // The additional bytes would be shipped twice if another generation has them too.
+            if self.is_copy(file, &prefix)? {
+                return Ok(false);
+            }
+        }
+
+        if replaces(file, known) {
+            self.notify(&saved.path, Notice::Replaced);
+        }
+        self.assign_sampled(saved.number, index, &prefix, end);
+        Ok(true)
+    }
+
+    /// Returns whether a file that matches the checksums of `known`, but is longer, may be the same
+    /// generation. One that is not expected to grow needs more evidence, because a short start,
+    /// such as a header line, matches many files.
+    fn may_have_grown(&self, known: &Generation) -> bool {
+        let is_distinctive = verified_bytes(known) >= DISTINCTIVE_BYTES;
+        match known.saved.state {
+            State::Active | State::Lost => true,
+            State::Drained => is_distinctive || self.is_unique(known),
+            State::Complete | State::Ignored | State::Glob => is_distinctive,
+        }
     }
 
     /// Returns whether the first 32 bytes of `known` differ from those of every other generation of
@@ -516,7 +548,6 @@ impl<'a> Pass<'a> {
     /// Returns the known generations that `file` may be a copy of, judging by its name and by
     /// `prefix`, its first bytes.
     fn possible_originals(&self, file: &ListedFile, prefix: &[u8]) -> Vec<Generation> {
-        let origins = || file.origins.iter().map(|(origin, _)| &*origin.path);
         let index = || {
             let mut index: HashMap<PathBuf, Vec<u32>> = HashMap::new();
             for known in self.table.iter() {
@@ -527,11 +558,14 @@ impl<'a> Pass<'a> {
             index
         };
 
-        let relatives = origins()
-            .filter(|_| file.target.is_none())
-            .filter_map(|path| self.relatives.get_or_init(index).get(path));
+        let searched: &[(Target, Style)] = if file.target.is_none() { &file.origins } else { &[] };
+        let relatives = searched
+            .iter()
+            .filter_map(|(origin, _)| self.relatives.get_or_init(index).get(&*origin.path));
         let relatives = relatives.flatten().filter_map(|number| self.table.get(*number));
-        let all = origins().flat_map(|path| self.table.at(path)).chain(relatives);
+
+        let origins = file.origins.iter().map(|(origin, _)| &*origin.path);
+        let all = origins.flat_map(|path| self.table.at(path)).chain(relatives);
         all.filter(|known| prefix.len() < Head::STEP_BYTES || known.saved.head.overlaps(prefix))
             .cloned()
             .collect()
@@ -610,13 +644,16 @@ impl<'a> Pass<'a> {
         }
 
         let modified = file.stamp.modified;
+        let written = modified.saturating_sub(LAST_WRITE_DELAY_MAX);
         file.origins.iter().any(|(origin, style)| {
             *style != Style::Ambiguous
                 && self.table.scanned_at(&origin.path).is_some_and(|time| time <= modified)
-                && self.was_rotated(&origin.path, *style, modified.saturating_sub(SECOND), &[])
+                && self.was_rotated(&origin.path, *style, written, &[])
         })
     }
 
+    /// Creates a generation for `files[index]`, which matches a glob, unless it is a copy. An
+    /// archive is read only as a rotation.
     fn admit_match(&mut self, index: usize, target: &Target) -> QueryResult<()> {
         let file = &self.files[index];
         if self.contents.is_compressed(file)? {
@@ -651,6 +688,10 @@ impl<'a> Pass<'a> {
         Ok(())
     }
 
+    /// Examines `files[index]`, which holds no known generation and is either compressed or outside
+    /// the globs. A missed rotation becomes an active generation. Other content under a rotation's
+    /// name becomes an ignored one, so that a later archive of it is skipped too. Copies and old
+    /// archives need no generation.
     fn admit_rotation(&mut self, index: usize) -> QueryResult<()> {
         let file = &self.files[index];
         let name = names::of(&file.path);
@@ -659,13 +700,13 @@ impl<'a> Pass<'a> {
             return Ok(());
         }
 
-        let scanned_at = self.table.scanned_at(&closest.path);
-        let is_old =
-            file.stamp.modified < scanned_at.unwrap_or(self.now.wall.saturating_sub(TIME_SLACK));
+        let recency = self.recency(file, &closest.path);
         let is_compressed = names::is_compressed(&name) || self.contents.is_compressed(file)?;
-        if is_compressed && (is_old || scanned_at.is_none()) {
+        if is_compressed && recency != Recency::New {
             // Later scans skip the archive by its age or its inode, without decompressing it.
-            if !is_old && let Some(number) = self.add(closest, State::Ignored, Mark::default()) {
+            if recency == Recency::JustBeforeFirstScan
+                && let Some(number) = self.add(closest, State::Ignored, Mark::default())
+            {
                 self.assign(number, index);
             }
             return Ok(());
@@ -677,13 +718,11 @@ impl<'a> Pass<'a> {
         }
 
         let end = self.contents.end(file)?;
-        let is_new = !is_old && scanned_at.is_some();
-        let delay = if is_compressed { COMPRESSION_DELAY_MAX } else { SECOND };
-        let written = file.stamp.modified.saturating_sub(delay);
-        let rotated = file.origins.iter().find(|(origin, style)| {
-            is_new && self.was_rotated(&origin.path, *style, written, &prefix)
-        });
-        if is_new && rotated.is_none() {
+        let rotated_from = match recency {
+            Recency::New => self.rotated_from(file, is_compressed, &prefix),
+            Recency::Old | Recency::JustBeforeFirstScan => None,
+        };
+        if recency == Recency::New && rotated_from.is_none() {
             if self.listing.is_torn_at(&file.path) {
                 // The rotation may have happened after the live file was listed.
                 return Err(Unavailable::Pending);
@@ -691,8 +730,8 @@ impl<'a> Pass<'a> {
             self.notify(&file.path, Notice::NoRotation(closest.path.clone()));
         }
 
-        let (origin, state) = match rotated {
-            Some((origin, _)) => (origin, State::Active),
+        let (origin, state) = match rotated_from {
+            Some(origin) => (origin, State::Active),
             None => (closest, State::Ignored),
         };
         if let Some(number) = self.add(origin, state, Mark::default()) {
@@ -700,6 +739,35 @@ impl<'a> Pass<'a> {
             self.order_before_newer(file, &origin.path);
         }
         Ok(())
+    }
+
+    fn recency(&self, file: &ListedFile, log_path: &Path) -> Recency {
+        let modified = file.stamp.modified;
+        match self.table.scanned_at(log_path) {
+            Some(scanned_at) if modified < scanned_at => Recency::Old,
+            Some(_) => Recency::New,
+            None if modified < self.now.wall.saturating_sub(TIME_SLACK) => Recency::Old,
+            None => Recency::JustBeforeFirstScan,
+        }
+    }
+
+    /// Returns the log that may have been rotated into `file`, which starts with `prefix`, since
+    /// the last scan. If there are several, returns the one with the most similar name.
+    fn rotated_from(
+        &self,
+        file: &'a ListedFile,
+        is_compressed: bool,
+        prefix: &[u8],
+    ) -> Option<&'a Target> {
+        let delay = if is_compressed { COMPRESSION_DELAY_MAX } else { LAST_WRITE_DELAY_MAX };
+        let written = file.stamp.modified.saturating_sub(delay);
+
+        for (origin, style) in &file.origins {
+            if self.was_rotated(&origin.path, *style, written, prefix) {
+                return Some(origin);
+            }
+        }
+        None
     }
 
     /// Returns whether the log at `path` may have been rotated since the last scan into a newly
@@ -780,26 +848,41 @@ impl<'a> Pass<'a> {
             return;
         }
 
-        let path = &known.saved.path;
-        let offset = known.cursor.offset;
-        let bytes = known.unread_bytes();
-        match known.saved.state {
-            State::Drained => {
-                self.table.update(number, |known| known.complete(self.now.wall));
-                return;
-            }
-            _ if known.saved.is_excluded => {}
-            _ if known.is_truncated && bytes == 0 => self.notify(path, Notice::Truncated),
-            // Every upgrade deletes the previous sidecar's log while no sidecar runs.
-            _ if bytes == 0 && pod::is_of_logdrive(path) => {}
-            _ if bytes == 0 && pod::is_container_path(path) => self.notify(path, Notice::Vanished),
-            _ => self.notify(path, Notice::Lost { offset, bytes }),
+        if known.saved.state == State::Drained {
+            self.table.update(number, |known| known.complete(self.now.wall));
+            return;
+        }
+
+        if let Some(notice) = loss_notice(&known) {
+            self.notify(&known.saved.path, notice);
         }
         self.table.update(number, |known| {
             known.saved.state = State::Lost;
             known.saved.since = self.now.wall;
         });
     }
+}
+
+/// Returns what to report, if anything, about a generation that no file holds.
+fn loss_notice(known: &Generation) -> Option<Notice> {
+    if known.saved.is_excluded {
+        return None;
+    }
+
+    let bytes = known.unread_bytes();
+    if bytes == 0 {
+        if known.is_truncated {
+            return Some(Notice::Truncated);
+        }
+        // Every upgrade deletes the previous sidecar's log while no sidecar runs.
+        if pod::is_of_logdrive(&known.saved.path) {
+            return None;
+        }
+        if pod::is_container_path(&known.saved.path) {
+            return Some(Notice::Vanished);
+        }
+    }
+    Some(Notice::Lost { offset: known.cursor.offset, bytes })
 }
 
 /// Whether a file is an archive that does not have its magic bytes yet.

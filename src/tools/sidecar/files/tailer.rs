@@ -420,7 +420,7 @@ impl Tailer {
         // Only the next scan is sure to see what was being renamed during this one.
         let accounted = if is_conclusive { self.scans.settled_at.replace(now.wall) } else { None };
         // An unreadable rotation must still count as new once it can be read, also in a later run.
-        let accounted = accounted.filter(|_| outcome.unread_rotations.is_empty());
+        let accounted = if outcome.unread_rotations.is_empty() { accounted } else { None };
         for rule in &self.rules {
             let is_new = !self.table.knows_glob(&rule.pattern);
             if let Some(time) = accounted.or(is_new.then_some(now.wall)) {

@@ -133,8 +133,11 @@ impl<'a> ZoneSuffix<'a> {
             _ => return None,
         };
 
+        if hours >= 24 || minutes >= 60 {
+            return Some((Self::Unknown, rest));
+        }
+
         let offset = Offset::from_seconds(sign * (hours * 3600 + minutes * 60) as i32).ok();
-        let offset = offset.filter(|_| hours < 24 && minutes < 60);
         Some((offset.map_or(Self::Unknown, Self::Offset), rest))
     }
 }

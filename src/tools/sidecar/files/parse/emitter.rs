@@ -309,8 +309,10 @@ impl<'a> Emitter<'a> {
         let timestamps = self.format.timestamps.as_ref()?;
         let now = self.now;
         if let Some(runtime) = raw.time {
-            let is_credible = timestamps.is_credible(reading, runtime);
-            return reading.resolve(&mut None, iter::empty(), runtime).filter(|_| is_credible);
+            if !timestamps.is_credible(reading, runtime) {
+                return None;
+            }
+            return reading.resolve(&mut None, iter::empty(), runtime);
         }
 
         // No earlier line of the input had a time, or `previous` would decide.
@@ -369,7 +371,7 @@ impl<'a> Emitter<'a> {
         let (severity, unused_level) = level.decide(raw.text, self.format.severity);
         special.severity = severity;
         special.time = time.and_then(|time| self.resolve(time.reading?, raw));
-        let unused_time = time.filter(|_| special.time.is_none()).map(|time| time.member);
+        let unused_time = if special.time.is_none() { time.map(|time| time.member) } else { None };
         for Member { index, value } in unused_level.into_iter().chain(unused_time) {
             self.add_field(index, value)?;
         }
@@ -401,10 +403,12 @@ impl<'a> Emitter<'a> {
             Some(field) => field.as_bytes() == escaped,
             None => is_message_field(escaped),
         };
-        known.level = match &format.level_field {
-            _ if !format.detects_severity => None,
-            Some(field) => (field.as_bytes() == escaped).then_some(0),
-            None => severity::rank(escaped),
+        known.level = if !format.detects_severity {
+            None
+        } else if let Some(field) = &format.level_field {
+            (field.as_bytes() == escaped).then_some(0)
+        } else {
+            severity::rank(escaped)
         };
         known.time = format.timestamps.as_ref().and_then(|it| it.rank(escaped));
         known.is_time_object =

@@ -339,10 +339,14 @@ impl<'a> Pass<'a> {
     fn close_records(&mut self, joiner: &mut Joiner) {
         for index in 0..joiner.records.len() {
             let record = &joiner.records[index];
+            if !record.is_open {
+                joiner.records[index].is_cut = false;
+                continue;
+            }
+
             let is_partial = record.envelope.is_partial;
-            let is_cut = record.is_open && self.input.boundary == Boundary::BufferFull;
+            let is_cut = self.input.boundary == Boundary::BufferFull;
             joiner.records[index].is_open = match self.input.boundary {
-                _ if !record.is_open => false,
                 Boundary::More => true,
                 Boundary::BufferFull => joiner.run(0).is_some(),
                 Boundary::EndOfFile { .. } => {

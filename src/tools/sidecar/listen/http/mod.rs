@@ -40,7 +40,8 @@ pub(super) async fn serve(stream: &mut dyn Stream, peer: IpAddr, listener: &Arc<
     };
     if start.starts_with(&TLS_RECORD) {
         let cause = "the client uses TLS; set `tls_certificate`, or give it an http:// endpoint";
-        return listener.source.refuse(Refusal::Malformed, peer, cause);
+        listener.source.refuse(Refusal::Malformed, peer, cause);
+        return;
     }
 
     let (reader, writer) = tokio::io::split(&mut *stream);

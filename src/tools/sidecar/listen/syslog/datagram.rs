@@ -58,7 +58,10 @@ impl Datagrams {
                     Some(Err(error)) => {
                         listener.source.warn("receive", format_args!("cannot receive: {error}"));
                     }
-                    None => return self.count_kernel_drops(sockets, listener),
+                    None => {
+                        self.count_kernel_drops(sockets, listener);
+                        return;
+                    }
                 },
             }
         }
@@ -87,11 +90,8 @@ impl Datagrams {
 
 fn admit(bytes: &[u8], peer: Option<IpAddr>, listener: &Listener) {
     if bytes.len() > DATAGRAM_BYTES_MAX {
-        return listener.source.drop_records(
-            DropReason::TooLarge,
-            1,
-            "a datagram exceeds 1 MiB; use TCP",
-        );
+        listener.source.drop_records(DropReason::TooLarge, 1, "a datagram exceeds 1 MiB; use TCP");
+        return;
     }
 
     let (peer, bytes) = match peer {

@@ -87,7 +87,8 @@ impl Deframer {
         let is_last = end.is_some() || incomplete == Incomplete::Finish;
         let frame = Frame { bytes: &input[..length], is_first: !self.is_continued, is_last };
         *input = &input[length + trailer..];
-        self.remaining = self.remaining.filter(|_| !is_last).map(|remaining| remaining - length);
+        self.remaining =
+            if is_last { None } else { self.remaining.map(|remaining| remaining - length) };
         self.has_started = true;
         self.is_continued = !is_last;
         Ok(Some(frame))

@@ -251,10 +251,11 @@ fn is_hostname(word: &str) -> bool {
 fn tag(input: &[u8]) -> Option<(&str, &str, &[u8])> {
     let is_legal = |byte: u8| byte.is_ascii_alphanumeric() || b"._-/@()+".contains(&byte);
     let (app, rest) = span(input, FIELD_BYTES_MAX, is_legal)?;
-    let Some(rest) = rest.strip_prefix(b"[").filter(|_| !app.is_empty()) else {
+    if app.is_empty() || !rest.starts_with(b"[") {
         return Some((app, "", rest.strip_prefix(b": ")?));
-    };
-    let (process, rest) = span(rest, FIELD_BYTES_MAX, is_legal)?;
+    }
+
+    let (process, rest) = span(&rest[1..], FIELD_BYTES_MAX, is_legal)?;
     let rest = [&b"]: "[..], b"]:", b"] "].into_iter().find_map(|end| rest.strip_prefix(end))?;
     Some((app, process, rest))
 }

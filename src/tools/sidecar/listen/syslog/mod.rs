@@ -110,7 +110,7 @@ impl<'a> Encoder<'a> {
             self.next_part = (!frame.is_last).then_some(1);
 
             if source.policy.limits.is_syslog {
-                let host = self.peer.as_deref().filter(|_| self.needs_host);
+                let host = if self.needs_host { self.peer.as_deref() } else { None };
                 self.relayed = parsed.relay_attribute(host, self.wall_nanos);
             }
 

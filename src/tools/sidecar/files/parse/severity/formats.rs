@@ -34,7 +34,8 @@ pub(super) fn of(line: &[u8], default: Severity) -> Option<Severity> {
 #[inline(never)]
 fn glog(line: &[u8]) -> Option<Severity> {
     let (digits, [b' ', _, _, b':', ..]) = split_digits(&line[1..]) else { return None };
-    mongodb(&line[..1]).filter(|_| matches!(digits.len(), 4 | 8))
+    let is_date = matches!(digits.len(), 4 | 8);
+    if is_date { mongodb(&line[..1]) } else { None }
 }
 
 pub(super) fn mongodb(letter: &[u8]) -> Option<Severity> {

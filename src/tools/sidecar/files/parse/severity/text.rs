@@ -151,9 +151,13 @@ fn php<'a>(before: &'a [u8], severity: Severity, after: &[u8]) -> Option<(&'a [u
     if !matches!(before, [.., b'P' | b'e', b' ']) {
         return None;
     }
-    let parse_error = || Some((before.strip_suffix(b"PHP Parse ")?, Severity::Fatal));
-    let found = before.strip_suffix(b"PHP ").map(|before| (before, severity)).or_else(parse_error);
-    found.filter(|_| after.starts_with(b": ") || after.starts_with(b" error: "))
+
+    let found = match before.strip_suffix(b"PHP ") {
+        Some(header) => (header, severity),
+        None => (before.strip_suffix(b"PHP Parse ")?, Severity::Fatal),
+    };
+    let has_colon = after.starts_with(b": ") || after.starts_with(b" error: ");
+    has_colon.then_some(found)
 }
 
 /// Classifies how the level name `word` is set off from the text `before` and `after` it. Returns
@@ -252,14 +256,7 @@ fn confirm_by_tokens(
     default: Severity,
 ) -> Option<Severity> {
     let header = Header::before(line, start)?;
-    let words_max = match (marker, header.has_time) {
-        _ if header.has_tag => 0,
-        (Marker::Prefix | Marker::Suffix, _) => usize::from(header.is_labelled),
-        (Marker::Bare, true) | (_, false) => 1,
-        (_, true) => WORDS_MAX,
-    };
-
-    if header.words > words_max {
+    if header.words > header.words_max(marker) {
         return None;
     }
 
@@ -322,9 +319,13 @@ impl Header {
             let gap = line.get(start - token.gap.len()..start.min(end))?;
             // Only the columns of CSV are quoted in a header.
             if gap.contains(&b'"') {
-                if start > 1 && !gap.iter().all(|byte| matches!(byte, b'"' | b',' | b';')) {
+                let quote_starts_line = start <= 1;
+                let is_csv_separator = |byte: &u8| matches!(byte, b'"' | b',' | b';');
+                if !quote_starts_line && !gap.iter().all(is_csv_separator) {
                     return None;
                 }
+
+                // A later column may hold a user's text, as in `"10:00","login","DEBUG"`.
                 header.may_be_user_text |= header.fields > 0;
             }
 
@@ -334,15 +335,14 @@ impl Header {
             if is_url && start < end {
                 return None;
             }
-            if start + token.text.len() > end {
+
+            let has_reached_level = start + token.text.len() > end;
+            if has_reached_level {
                 return Some(header);
             }
 
             if let Some((_, rest)) = RawTimestamp::parse(token.onward) {
-                // After a tag, the program's own header begins.
-                header.may_be_user_text |= header.has_tag;
-                header.has_time = true;
-                header.has_tag &= header.words > 0;
+                header.add_timestamp();
                 tokens.resume(rest);
             } else if !header.has_time && token.has_time_of_day() {
                 header.has_time = true;
@@ -358,25 +358,85 @@ impl Header {
         }
     }
 
-    fn add(&mut self, token: &Token<'_>) {
-        self.fields += 1;
-        match token.word() {
-            _ if token.is_bracketed => self.may_be_user_text |= is_address(token.text),
-            Some(_) if self.has_tag => self.words += 1,
-            // The word before a tag is the hostname.
-            _ if self.has_time && self.words <= 1 && is_tag(token) => {
-                self.has_tag = true;
-                self.words = 0;
-            }
-            None => self.may_be_user_text |= is_address(token.text),
-            Some(word) if !self.has_time && (word.len() == 1 || is_weekday(word)) => {}
-            Some(_) if self.words == 0 && token.ends_column() => {}
-            Some(word) if word.iter().all(u8::is_ascii_uppercase) => self.may_be_user_text = true,
-            Some(_) => {
-                self.words += 1;
-                self.is_labelled = token.text.ends_with(b":");
+    /// Returns how many words may precede a level that is set off by `marker`.
+    fn words_max(&self, marker: Marker) -> usize {
+        if self.has_tag {
+            return 0;
+        }
+
+        match (marker, self.has_time) {
+            (Marker::Prefix | Marker::Suffix, _) => usize::from(self.is_labelled),
+            (Marker::Bare, true) | (_, false) => 1,
+            (_, true) => WORDS_MAX,
+        }
+    }
+
+    fn add_timestamp(&mut self) {
+        self.has_time = true;
+
+        if self.has_tag {
+            self.may_be_user_text = true;
+
+            // With no word since the tag, the time begins the program's own header, which may have
+            // words again: `shop[7]: 2026-12-23 10:00:00 cart ERROR`.
+            if self.words == 0 {
+                self.has_tag = false;
             }
         }
+    }
+
+    /// Accounts for a token that is neither a time nor a logfmt key. It counts towards `words` only
+    /// if it could be part of a sentence.
+    fn add(&mut self, token: &Token<'_>) {
+        self.fields += 1;
+
+        // Brackets enclose a field of the header, even if it is a word: `[main] DEBUG`.
+        if token.is_bracketed {
+            self.may_be_user_text |= is_address(token.text);
+            return;
+        }
+
+        // The message begins after a tag, so every word counts: `sshd[7]: Invalid user DEBUG`.
+        let word = token.word();
+        if self.has_tag && word.is_some() {
+            self.words += 1;
+            return;
+        }
+
+        // The word before a tag is the hostname: `Dec 23 10:00:00 web sshd[7]: error:`. The tag
+        // itself need not be a word.
+        if self.has_time && self.words <= 1 && is_tag(token) {
+            self.has_tag = true;
+            self.words = 0;
+            return;
+        }
+
+        // Numbers and dotted names belong to the header: `com.shop.Cart DEBUG`. An address may
+        // precede a client's text: `10.0.0.1 DEBUG /index.aspx`.
+        let Some(word) = word else {
+            self.may_be_user_text |= is_address(token.text);
+            return;
+        };
+
+        // A level's letter or a weekday may precede the time: `D, [2026-12-23T10:00:00.1 #7]`.
+        if !self.has_time && (word.len() == 1 || is_weekday(word)) {
+            return;
+        }
+
+        // Unless a sentence may have begun, a word that ends a column is a field: `shop - DEBUG`.
+        if self.words == 0 && token.ends_column() {
+            return;
+        }
+
+        // Upper-case words may be fields, as in `RAS KERNEL FATAL`, but also message text.
+        if word.iter().all(u8::is_ascii_uppercase) {
+            self.may_be_user_text = true;
+            return;
+        }
+
+        // The word is a logger's name or part of the message: `shop ERROR`, `user DEBUG logged in`.
+        self.words += 1;
+        self.is_labelled = token.text.ends_with(b":");
     }
 }
 
