@@ -11,7 +11,7 @@ use crate::primitives::error::Code;
 use crate::record::Severity;
 use crate::record::site::{Raw, SiteId, VALUES_MAX};
 use crate::record::statement::Argument;
-use crate::ring::cursor::leaf::{self, Statement};
+use crate::ring::cursor::leaf::{self, Outcome, Statement, Unconfirmed};
 
 /// The values of a call, in the form that the leaf takes.
 ///
@@ -136,7 +136,21 @@ impl Logger {
         &self,
         statement: &Statement<'_, N, S>,
     ) -> Result<(), Code> {
-        if leaf::write(self.writer.key, statement) {
+        match leaf::write(self.writer.key, statement) {
+            Outcome::Logged => Ok(()),
+            Outcome::Declined => self.log_declined(statement),
+            Outcome::Unconfirmed(record) => self.log_unconfirmed(statement, record),
+        }
+    }
+
+    /// It is not inlined, because any call but a tail call would give the leaf a stack frame.
+    #[inline(never)]
+    fn log_unconfirmed<const N: usize, const S: usize>(
+        &self,
+        statement: &Statement<'_, N, S>,
+        record: Unconfirmed<'_>,
+    ) -> Result<(), Code> {
+        if record.confirm() {
             return Ok(());
         }
         self.log_declined(statement)

@@ -198,13 +198,32 @@ fn serves(binding: &Binding, key: u64, severity_bit: u8) -> bool {
     binding.key == key && binding.grant.severities & severity_bit != 0
 }
 
+/// The result of [`write()`].
+pub(crate) enum Outcome<'a> {
+    Logged,
+    /// Nothing was written, and the general path must decide.
+    Declined,
+    Unconfirmed(Unconfirmed<'a>),
+}
+
+/// A record that was published while the epoch changed. Its cursor is still busy.
+pub(crate) struct Unconfirmed<'a>(Busy<'a>);
+
+impl Unconfirmed<'_> {
+    /// Returns whether the record is logged. If not, the general path must decide.
+    pub(crate) fn confirm(self) -> bool {
+        let Self(busy) = self;
+        // SAFETY: only `write` creates this value, after it has written through the busy cursor.
+        unsafe { busy.0.confirm() }
+    }
+}
+
 /// Writes and publishes one `statement` of the logger `key`, if its severity needs no routing.
-/// Returns whether the record is logged. If not, the general path must decide.
 #[inline(always)]
-pub(crate) fn write<const N: usize, const S: usize>(
+pub(crate) fn write<'a, const N: usize, const S: usize>(
     key: u64,
-    statement: &Statement<'_, N, S>,
-) -> bool {
+    statement: &'a Statement<'_, N, S>,
+) -> Outcome<'a> {
     // The processor fetches the following code during this slow instruction. Unless the result is
     // opaque, its two halves keep a register each.
     let ticks = opaque(tsc::ticks());
@@ -245,18 +264,17 @@ pub(crate) fn write<const N: usize, const S: usize>(
     // SeqCst: the epoch is read again after the record is published.
     compiler_fence(Ordering::SeqCst);
     if held.is_valid() {
-        return true;
+        return Outcome::Logged;
     }
 
     backport::cold_path();
-    // SAFETY: the cursor is still busy.
-    unsafe { cursor.confirm() }
+    Outcome::Unconfirmed(Unconfirmed(held.busy))
 }
 
 #[inline(always)]
-fn declined() -> bool {
+fn declined() -> Outcome<'static> {
     backport::cold_path();
-    false
+    Outcome::Declined
 }
 
 /// # Safety
