@@ -38,6 +38,23 @@ fn slot_dirs(dir: &Path) -> SlotDirs {
 }
 
 #[test]
+fn an_interrupted_removal_has_removed_the_statistics_file_before_the_directory() {
+    let dir = tempfile::tempdir().unwrap();
+    let instance = slot_dirs(dir.path()).create().unwrap().instance().to_string();
+    let slot_dir = dir.path().join(&instance);
+    let stats_dir = dir.path().join(stats_file::STATS_DIR);
+    fs::create_dir(&stats_dir).unwrap();
+    fs::write(stats_dir.join(&instance), "{}").unwrap();
+    // A directory in place of the lock file stops the removal at its last file.
+    fs::create_dir_all(slot_dir.join(LOCK_FILE)).unwrap();
+
+    cleanup::remove_empty(&slot_dir).unwrap_err();
+
+    assert!(slot_dir.exists());
+    assert!(!stats_dir.join(&instance).exists());
+}
+
+#[test]
 fn a_slot_is_ours_until_dropped_then_adopted_and_removed() {
     let dir = tempfile::tempdir().unwrap();
     let slot_dirs = slot_dirs(dir.path());
