@@ -224,7 +224,11 @@ fn close_unless_shared(client: &Client, ticket: u64) {
     let is_flushed = request.is_none_or(|request| request.wait(Occasion::Close, &mut lingers));
 
     let mut clients = clients().lock();
-    let Some(index) = clients.position_of(ticket).filter(|_| !exit::has_begun()) else { return };
+    let Some(index) = clients.position_of(ticket) else { return };
+    if exit::has_begun() {
+        return;
+    }
+
     clients.lingering.remove(index);
     drop(clients);
 

@@ -320,7 +320,12 @@ impl Value for Directives {
 
     fn explain(text: &str) -> Option<String> {
         // The accepted values already explain a single word.
-        text.parse::<Self>().err().filter(|_| text.contains([',', '='])).map(|it| it.to_string())
+        if !text.contains([',', '=']) {
+            return None;
+        }
+
+        let error = text.parse::<Self>().err()?;
+        Some(error.to_string())
     }
 }
 

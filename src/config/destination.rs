@@ -183,7 +183,11 @@ impl Destination {
 
     /// Returns the path of a `file://` destination.
     fn file(&self) -> Option<String> {
-        let place = self.places.first().filter(|_| self.scheme == "file")?;
+        if self.scheme != "file" {
+            return None;
+        }
+
+        let place = self.places.first()?;
         percent::decode(place.strip_prefix("file=")?).ok()
     }
 

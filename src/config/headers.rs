@@ -113,8 +113,11 @@ impl HeaderTemplate {
     }
 
     fn parse(name: &str, value: &str) -> Option<Self> {
+        if value.is_empty() {
+            return None;
+        }
         let Some((literal, reference)) = value.split_once("${") else {
-            return Self::literal(name, value).filter(|_| !value.is_empty());
+            return Self::literal(name, value);
         };
 
         let reference = reference.strip_suffix('}').filter(|rest| !rest.contains("${"))?;

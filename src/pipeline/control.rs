@@ -193,7 +193,11 @@ impl ControlPoller {
 
         let is_new = error != self.error;
         self.error = error;
-        let error = self.error.as_ref().filter(|_| is_new)?;
+        if !is_new {
+            return None;
+        }
+
+        let error = self.error.as_ref()?;
         let path = self.path.display();
         Some(format!("ignoring {path}: {error}; run `logdrive level` to replace it"))
     }

@@ -66,7 +66,10 @@ pub(crate) fn rotate_on_open(client: &mut Settings) -> Vec<OpenLock> {
 
 /// Opens or creates the file of a destination. Returns `None` for any user but root.
 fn open_as_root(settings: &Settings) -> Option<OpenLog> {
-    let place = settings.local.place.as_ref().filter(|_| file::effective_user() == 0)?;
+    let place = settings.local.place.as_ref()?;
+    if file::effective_user() != 0 {
+        return None;
+    }
     place.create_log(settings.local.mode())
 }
 

@@ -175,7 +175,9 @@ pub(crate) fn check_dirs(settings: &Settings) -> Result<(), StartError> {
     let chosen = chosen.map(|(option, dir)| (option, dir.as_deref()));
     slots::check_chosen(chosen, &settings.client.name)?;
     // Commands check their output themselves.
-    if let Some(place) = settings.local.place.as_ref().filter(|_| !settings.client.is_command) {
+    if let Some(place) = settings.local.place.as_ref()
+        && !settings.client.is_command
+    {
         place.check().map_err(StartError::Output)?;
     }
     settings.destinations.iter().try_for_each(|destination| check_dirs(destination))

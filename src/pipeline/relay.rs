@@ -352,7 +352,7 @@ impl Relay {
         match own.remove_drained() {
             Ok(is_gone) => is_gone && is_answered,
             // The next relay removes the files that remain.
-            Err(_kept) => is_answered,
+            Err(_) => is_answered,
         }
     }
 

@@ -84,7 +84,10 @@ pub(crate) struct Shared<'a> {
 /// Validates the untrusted `bytes` of a context's attributes.
 #[inline]
 pub(crate) fn parse(bytes: &[u8]) -> Option<Fields<'_>> {
-    Fields::parse(bytes).filter(|_| bytes.len() <= SECTION_BYTES_MAX)
+    if bytes.len() > SECTION_BYTES_MAX {
+        return None;
+    }
+    Fields::parse(bytes)
 }
 
 /// Parses the length-prefixed context fields at the start of the untrusted `bytes`. Returns them

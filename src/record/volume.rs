@@ -237,7 +237,8 @@ impl SiteCounter {
         }
 
         if !label.is_site() && label.name().is_empty() {
-            return self.unidentified.add(volume);
+            self.unidentified.add(volume);
+            return;
         }
 
         let key = label.site_hash();

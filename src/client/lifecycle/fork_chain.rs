@@ -670,7 +670,9 @@ impl ForkChain {
         fence(Ordering::SeqCst);
         self.await_start(self.end());
 
-        if let Some(process) = self.running().filter(|_| !self.is_closed()) {
+        if let Some(process) = self.running()
+            && !self.is_closed()
+        {
             process.add_streams(&self.topics);
         }
         Some(stream)

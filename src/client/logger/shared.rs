@@ -130,7 +130,9 @@ impl LoggerCore {
         );
         levels.set_limits(&Limits::parse(&settings.client.site_rate_max).unwrap_or_default());
 
-        if let Some(severity) = settings.client.flush_on.filter(|_| settings.has_local_output()) {
+        if let Some(severity) = settings.client.flush_on
+            && settings.has_local_output()
+        {
             levels.flush_from(severity);
         }
         let has_direct_writes = settings.has_direct_writes();
@@ -288,7 +290,7 @@ impl LoggerCore {
         let process = self.fork_chain.process_for_record()?;
         let mut is_waiting = false;
         let mut outcome = process.registry().with(|ring_writer| match write(ring_writer) {
-            // The call will be retried, so it is not counted as refused yet.
+            // `with` counts each error as a refusal, but this call will be retried.
             Err(refusal) if self.when_full(caller).waits_for(refusal) => {
                 is_waiting = true;
                 Ok(())

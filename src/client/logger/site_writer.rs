@@ -201,7 +201,8 @@ impl SiteWriter<'_> {
 
     fn push_slowly(&self, route: Route, id: SiteId, values: &[Raw<'_>]) -> Result<(), Code> {
         let Envelope { time, decimal_point, .. } = self.envelope;
-        if let Some(body) = SiteBody::new(id, values).filter(|_| decimal_point == POINT)
+        if let Some(body) = SiteBody::new(id, values)
+            && decimal_point == POINT
             && self.offer(route, Tagged::untagged(body.with_time(time)))?
         {
             return Ok(());

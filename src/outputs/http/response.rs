@@ -61,8 +61,11 @@ impl Response {
             _ if matches!(status, 100..200 | 204 | 304) => Some((Vec::new(), start)),
             (Some(coding), _) if coding == "chunked" => join_chunks(bytes, start)?,
             (None, Some(length)) => {
-                let length = length.parse().ok().filter(|_| lengths.iter().all(|it| it == length));
-                let length: usize = length.ok_or_else(|| malformed("invalid Content-Length"))?;
+                let are_equal = lengths.iter().all(|it| it == length);
+                let length: usize = match length.parse() {
+                    Ok(length) if are_equal => length,
+                    _ => return Err(malformed("invalid Content-Length")),
+                };
                 bytes[start..].get(..length).map(|body| (body.to_vec(), start + length))
             }
             _until_close => is_closed.then(|| (bytes[start..].to_vec(), bytes.len())),

@@ -258,7 +258,9 @@ impl OpenLog {
 
 impl Drop for OpenLog {
     fn drop(&mut self) {
-        if let Some(file_ref) = self.file_ref.as_ref().filter(|_| self.is_deleted()) {
+        if let Some(file_ref) = self.file_ref.as_ref()
+            && self.is_deleted()
+        {
             file_ref.withdraw(self.id);
         }
     }

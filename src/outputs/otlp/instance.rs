@@ -36,7 +36,9 @@ impl Instance {
 
     /// Appends what tells apart the series of one process.
     fn with_series(self, mut id: String, topic: Option<&str>) -> String {
-        if let Some(topic) = topic.filter(|_| self.source.is_other_topic) {
+        if let Some(topic) = topic
+            && self.source.is_other_topic
+        {
             id.push('/');
             id.push_str(topic);
         }

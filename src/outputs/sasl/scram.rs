@@ -123,10 +123,9 @@ impl Scram {
         let salt = next("s=").and_then(decoded)?;
         let iterations: u32 =
             next("i=")?.parse().map_err(|_| SaslError::Malformed("invalid iteration count"))?;
-        let Some(rounds) = NonZeroU32::new(iterations)
-            .filter(|_| (ITERATIONS_MIN..=ITERATIONS_MAX).contains(&iterations))
-        else {
-            return Err(SaslError::Iterations(iterations));
+        let rounds = match NonZeroU32::new(iterations) {
+            Some(rounds) if (ITERATIONS_MIN..=ITERATIONS_MAX).contains(&iterations) => rounds,
+            _ => return Err(SaslError::Iterations(iterations)),
         };
 
         let final_bare = format!("c={NO_BINDING},r={nonce}");

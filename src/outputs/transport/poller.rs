@@ -209,7 +209,9 @@ impl Poller {
         });
 
         // `epoll_wait` would not notice a close, because epoll forgets a closed descriptor.
-        if let Some(queue) = self.queue.as_ref().filter(|_| timeout_ms != 0) {
+        if let Some(queue) = self.queue.as_ref()
+            && timeout_ms != 0
+        {
             descriptor::wait_readable([queue.woken.number(), queue.poll.as_raw_fd()], timeout_ms)?;
             // Without sockets, the kernel's queue can only report the wake-up.
             if self.sockets.is_empty() && queue.discard_wake_ups() {

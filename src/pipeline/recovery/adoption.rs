@@ -324,7 +324,8 @@ impl Adoption {
 
     fn begin(&mut self, candidate: Candidate) {
         let Some(slot) = self.slot_dirs.adopt(&candidate.location, candidate.instance) else {
-            return self.give_up(candidate.instance);
+            self.give_up(candidate.instance);
+            return;
         };
 
         let rings_to = self.slot_dirs.for_rings_at(&candidate.location, candidate.moves_rings);
@@ -408,10 +409,11 @@ impl Adoption {
         self.has_failed = true;
         let counters = &self.shared.counters.batch;
         match failure {
-            Failure::Error(_kept) => {
+            Failure::Error(_cause) => {
                 counters.spool_errors.add(1);
                 if !candidate.moves_rings && self.slot_dirs.ring != self.slot_dirs.spool {
-                    return self.with_arena.push(Candidate { moves_rings: true, ..candidate });
+                    self.with_arena.push(Candidate { moves_rings: true, ..candidate });
+                    return;
                 }
             }
             Failure::Panic => counters.panics.add(1),

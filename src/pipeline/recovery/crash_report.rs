@@ -41,7 +41,11 @@ impl Crash {
     ) -> Option<Self> {
         let Death { pid, ticks, cause } = arena.recorder().death()?;
         let crash = Self { arena: arena.clone(), destination, pid, cause, ticks };
-        crash.unless_in(committed).filter(|_| !arena.progress(destination).is_crash_reported())
+        let crash = crash.unless_in(committed)?;
+        if arena.progress(destination).is_crash_reported() {
+            return None;
+        }
+        Some(crash)
     }
 
     /// Appends the record that reports the crash to `slice`, if `is_last` says that this is

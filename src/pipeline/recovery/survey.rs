@@ -274,9 +274,11 @@ impl<'a> Survey<'a> {
         let command = advice::drain_from(slot, to.map(|to| &to.url));
         let left = if is_empty { "news of a loss".to_owned() } else { format!("{bound}{records}") };
         let them = if is_empty { "it" } else { "them" };
-        let run = match slot.notes.program.as_ref().filter(|_| self.is_of_another_program(slot)) {
-            Some(program) => format!("{} in another directory", program.name()),
-            None => "an earlier run".to_owned(),
+        let run = match &slot.notes.program {
+            Some(program) if self.is_of_another_program(slot) => {
+                format!("{} in another directory", program.name())
+            }
+            Some(_) | None => "an earlier run".to_owned(),
         };
         let is_volatile = count > 0 && slot.spool_dir == slot.ring_dir;
         let reboot = if is_volatile { REBOOT_ERASES } else { "" };

@@ -318,6 +318,6 @@ fn remove_drained(mut own: SpoolHandle, must_stay: bool) -> bool {
     match own.remove_drained() {
         Ok(is_gone) => is_gone || has_unreadable_records,
         // The next process removes the files that stay.
-        Err(_kept) => true,
+        Err(_) => true,
     }
 }

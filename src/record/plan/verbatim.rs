@@ -143,7 +143,11 @@ fn split_character(text: &[u8]) -> Option<(char, &[u8])> {
         _ => return None,
     };
 
-    Some((char::from_u32(number).filter(|_| number >= number_min)?, rest))
+    let is_overlong = number < number_min;
+    if is_overlong {
+        return None;
+    }
+    Some((char::from_u32(number)?, rest))
 }
 
 #[cfg(test)]

@@ -80,7 +80,9 @@ impl Program {
         let mut identity = String::new();
         for dir in path.ancestors().skip(1) {
             let is_release = dir.parent().is_some_and(|parent| parent.ends_with(RELEASES_DIR));
-            if let Some(dir) = dir.file_name().filter(|_| !is_release) {
+            if let Some(dir) = dir.file_name()
+                && !is_release
+            {
                 identity += without_version(&dir.to_string_lossy());
             }
             identity.push('/');
@@ -120,7 +122,10 @@ fn is_launcher(file: &Path) -> bool {
 
 /// Returns the package that `python -m` has run, if `file` is its main module.
 fn without_main(file: &Path) -> &Path {
-    file.parent().filter(|_| file.ends_with("__main__.py")).unwrap_or(file)
+    match file.parent() {
+        Some(package) if file.ends_with("__main__.py") => package,
+        Some(_) | None => file,
+    }
 }
 
 fn in_working_directory(path: &Path) -> Option<PathBuf> {

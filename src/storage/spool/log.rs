@@ -648,8 +648,8 @@ impl SegmentLog {
 
     /// Whether the file of an open segment was removed while its records are still needed.
     pub(super) fn is_file_missing(&self, tracked: &SegmentState) -> bool {
-        let segment = tracked.segment().filter(|_| !tracked.is_releasable());
-        segment.is_some_and(|segment| segment.is_file_missing(&*self.directory.disk))
+        let Some(segment) = tracked.segment() else { return false };
+        !tracked.is_releasable() && segment.is_file_missing(&*self.directory.disk)
     }
 
     /// Copies every segment that is only in memory, or whose file has failed, to a new file. The

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 
 use crate::sys::fs::descriptor::{Descriptor, duplicate_high};
 use crate::sys::fs::file_id::FileId;
-use crate::sys::fs::stream::{appends, borrow, was_opened_in_place};
+use crate::sys::fs::stream::{access_mode, appends, borrow, was_opened_in_place};
 use crate::sys::process::fork;
 
 /// The major number of devices such as `/dev/ptmx`, each opening of which may be another terminal.
@@ -44,10 +44,10 @@ pub struct StandardStream {
 impl StandardStream {
     /// Identifies the stream that descriptor `number` currently refers to.
     pub(crate) fn identify(number: RawFd, is_private: bool) -> Self {
-        // SAFETY: only reads the descriptor's flags.
-        let flags = unsafe { libc::fcntl(number, libc::F_GETFL) };
+        let is_read_only = access_mode(number) == libc::O_RDONLY;
         let file = borrow(number);
-        let metadata = file.metadata().ok().filter(|_| flags & libc::O_ACCMODE != libc::O_RDONLY);
+        let metadata = if is_read_only { None } else { file.metadata().ok() };
+
         let kind = match metadata.as_ref().map(Metadata::file_type) {
             Some(kind) if kind.is_fifo() || kind.is_socket() => Kind::Pipe,
             Some(_) if file.is_terminal() => Kind::Terminal,
@@ -88,9 +88,11 @@ impl StandardStream {
     /// That is allowed for the same file. Unless they are private, it is also allowed between two
     /// pipes or two terminals, because a restarted container or shell gets a new one.
     pub(crate) fn may_adopt(own: &str, left: &str) -> bool {
-        own.split_once('-')
-            .zip(left.split_once('-'))
-            .is_some_and(|(own, left)| own.1 == left.1 || own.0 == left.0 && own.0 != "private")
+        let Some((own_class, own_id)) = own.split_once('-') else { return false };
+        let Some((left_class, left_id)) = left.split_once('-') else { return false };
+
+        let may_be_successor = own_class == left_class && own_class != "private";
+        own_id == left_id || may_be_successor
     }
 }
 

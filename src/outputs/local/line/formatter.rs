@@ -94,7 +94,9 @@ impl Formatter {
                 }
                 Source::Level => {
                     column.append(out, event.severity);
-                    if let Some(colour) = colour(event.severity).filter(|_| self.has_colour) {
+                    if let Some(colour) = colour(event.severity)
+                        && self.has_colour
+                    {
                         out.insert_str(start, colour);
                         out.push_str(RESET);
                     }

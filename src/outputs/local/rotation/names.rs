@@ -162,9 +162,9 @@ impl<'a> Names<'a> {
     /// Returns where a file is written before it gets a name like that of `file`.
     pub(super) fn partial_for(&self, file: &Rotated) -> PathBuf {
         let is_by_pattern = file.naming == Naming::Pattern || self.is_waiting(file);
-        match self.pattern.filter(|_| is_by_pattern) {
-            Some(pattern) => companion(self.log, pattern, "partial"),
-            None => Companion::Partial.path(self.log),
+        match self.pattern {
+            Some(pattern) if is_by_pattern => companion(self.log, pattern, "partial"),
+            Some(_) | None => Companion::Partial.path(self.log),
         }
     }
 
@@ -183,7 +183,9 @@ impl<'a> Names<'a> {
             removed = removed.and(remove_if_exists(&path));
         }
 
-        if let Some(pattern) = self.pattern.filter(|_| file.naming == Naming::Pattern) {
+        if let Some(pattern) = self.pattern
+            && file.naming == Naming::Pattern
+        {
             let levels = pattern.sample().matches('/').count();
             let _not_empty =
                 file.plain.ancestors().skip(1).take(levels).try_for_each(fs::remove_dir);

@@ -40,7 +40,9 @@ impl RotationInterval {
     /// from the beginning of 1970.
     pub(super) fn around(self, local_ms: i64, start: Option<RotationStart>) -> Range<i64> {
         let mut origin_ms = start.map_or(0, |start| start.time_of_day_ms);
-        if let Some(start) = start.filter(|_| self.is_whole_weeks()) {
+        if let Some(start) = start
+            && self.is_whole_weeks()
+        {
             origin_ms += MONDAY_MS + start.weekday.unwrap_or(0) * DAY_MS;
         }
 

@@ -67,13 +67,16 @@ impl TicketSource {
         let is_unchanged = self.cached_ends_at == Some(cached.ends_at);
         self.cached_ends_at = Some(cached.ends_at);
 
-        match self.current.as_ref().filter(|_| is_unchanged) {
-            Some(own) if own.is_renewable && !own.time_left()?.is_zero() => {
-                own.renew().map(Arc::new)
+        if is_unchanged && let Some(own) = &self.current {
+            if own.is_renewable && !own.time_left()?.is_zero() {
+                return own.renew().map(Arc::new);
             }
-            Some(own) if own.ends_at > cached.ends_at => Ok(own.clone()),
-            Some(_) | None => Ok(Arc::new(cached)),
+            // An earlier renewal has extended our copy, but not the cache's.
+            if own.ends_at > cached.ends_at {
+                return Ok(own.clone());
+            }
         }
+        Ok(Arc::new(cached))
     }
 }
 

@@ -432,7 +432,9 @@ pub(super) fn settings_of_writer(
 /// Returns the topic of each stream, for the destination with this index.
 pub(super) fn topics(arena: &Arena, destination: usize) -> Vec<String> {
     let mut topics = arena.streams();
-    if let Some(first) = topics.first_mut().filter(|_| arena.is_shared()) {
+    if let Some(first) = topics.first_mut()
+        && arena.is_shared()
+    {
         first.clone_from(&arena.destination_infos()[destination].topic);
     }
     topics

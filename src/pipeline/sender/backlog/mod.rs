@@ -400,7 +400,8 @@ impl Backlog {
             self.resolve(&selection, outcome, true);
         } else if self.queueing == Queueing::ByKey {
             self.acquire(&selection);
-            return self.restored.push((selection, id, saved));
+            self.restored.push((selection, id, saved));
+            return;
         }
 
         if let Some(reader) = self.reader(spool) {
@@ -838,7 +839,9 @@ impl Backlog {
 
         spool.used_at = Some(self.now);
         let is_restored = spool.is_restored;
-        while let Some(source) = spool.source().filter(|_| is_restored) {
+        while let Some(source) = spool.source()
+            && is_restored
+        {
             let found = source.reader.find(key, record);
             self.is_unavailable |= found.is_err();
             let Some(entry) = found? else { return Ok(None) };

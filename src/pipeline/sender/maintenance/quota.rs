@@ -240,7 +240,11 @@ fn evict(
             bytes += backlog.evict(*id, victim, records.clone());
         }
 
-        let Some(reader) = backlog.reader(*id).filter(|_| bytes > 0) else { continue };
+        let Some(reader) = backlog.reader(*id) else { continue };
+        if bytes == 0 {
+            continue;
+        }
+
         let is_released = was_first && !is_first(reader);
         if reader.compactor().compact(true, Some(*segment), thin) || is_released {
             outcome = Outcome::Freed;

@@ -73,8 +73,12 @@ impl EndSender {
             mailbox.ends().peer_support = PeerSupport::Unsupported;
         }
 
-        let nameless = arena.filter(|_| settings.target.scheme.routing == Routing::Partitions);
-        let own = nameless.and_then(|(arena, index)| arena.destination_infos().get(*index));
+        let needs_introduction = settings.target.scheme.routing == Routing::Partitions;
+        let own = match arena {
+            Some((arena, index)) if needs_introduction => arena.destination_infos().get(*index),
+            Some(_) | None => None,
+        };
+
         Self {
             round: None,
             last_token: 0,

@@ -143,7 +143,10 @@ impl ProducerIdManager {
         pool: &mut ConnectionPool,
         may_ask: impl Fn(&Connection) -> bool,
     ) -> Option<Moment> {
-        let at = self.request_at.filter(|_| pool.connections().any(&may_ask))?;
+        let at = self.request_at?;
+        if !pool.connections().any(&may_ask) {
+            return None;
+        }
         if at > now {
             return Some(at);
         }

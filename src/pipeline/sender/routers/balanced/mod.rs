@@ -719,7 +719,9 @@ impl BalancedRouter {
         let queue = self.queue(&key);
         if is_acknowledged && !queue.is_full() {
             queue.failure = None;
-        } else if let Some(reason) = reason.filter(|_| is_paused || queue.is_full()) {
+        } else if let Some(reason) = reason
+            && (is_paused || queue.is_full())
+        {
             let since = queue.failure.take().map_or(cx.now, |(since, _)| since);
             queue.failure = Some((since, reason));
         }

@@ -415,7 +415,9 @@ impl Partition {
         let sequence = match self.next.filter(|it| it.producer_id == producer.id) {
             None => Some(Sequence::first(producer)),
             Some(next) if !self.has_gap && next.after(count).is_some() => Some(next),
-            Some(next) => next.next_epoch().filter(|_| self.lane().is_none()),
+            // A new epoch must wait for the batches in flight.
+            Some(_) if self.lane().is_some() => None,
+            Some(next) => next.next_epoch(),
         };
         let Some(sequence) = sequence else { return false };
 

@@ -76,9 +76,10 @@ impl TimeWindow {
         }
 
         // If a request spanned hours and its response were lost, the retry would come too late.
-        let Some(lane) = oldest.lane.filter(|_| is_near(oldest.span.max_ms)) else {
+        if !is_near(oldest.span.max_ms) {
             return Placement::Nowhere;
-        };
+        }
+        let Some(lane) = oldest.lane else { return Placement::Nowhere };
 
         let mut older = self.holding.range(..pending.position());
         let has_all = older.all(|(_, hold)| hold.lane == Some(lane));
