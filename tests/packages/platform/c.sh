@@ -4,8 +4,7 @@ sources=$(cd "$(dirname "$0")" && pwd)
 . "$(dirname "$0")/../person"
 
 cp "$sources/service.c" .
-sed -n '/^## Direct calls in C$/,/^```$/p' logdrive/share/doc/logdrive/bindings/c/README.md |
-    sed '1,/^```c$/d; $d' |
+sed -nf "$sources/../c-guide-program.sed" logdrive/share/doc/logdrive/bindings/c/README.md |
     sed "s|\"receivers://[^\"]*|\"$(url shop | sed 's/&/\\&/g')|" >readme.c
 grep -qF "$address" readme.c
 cat >CMakeLists.txt <<'CMAKE'
