@@ -31,7 +31,7 @@ LIMITS = {
     "cpp-scoped": Counts(128, 2.2, 10, 15),
     "c-typed": Counts(143, 3.1, 11.1, 17.3),
     "c": Counts(220, 10, 18, 23),
-    "rust": Counts(142, 6, 13, 17),
+    "rust": Counts(135, 6, 13, 17),
 }
 
 
