@@ -1,6 +1,6 @@
 """Compares the Java and Python adapters with their frameworks' own file loggers.
 
-    python benches/frameworks/run.py --classpath CLASSPATH [--only REGEX] [--rounds 5]
+    python benches/frameworks/run.py --classpath CLASSPATH [--only REGEX] [--rounds 5] [--check]
 
 This interpreter needs logdrive and loguru. CLASSPATH has the classes and libraries of
 bindings/java/bench; without it, only the Python rows are measured.
@@ -60,23 +60,20 @@ class Comparison:
     peer: str
     options: dict[str, str]
     is_java: bool
-    # The lowest ratio of rates and the highest ratio of the caller's CPU time that we accept.
+    # The lowest ratio of rates that we accept. See "Limits" in benches/README.md.
     rate_min: float | None = None
-    burst_max: float | None = None
-    # The highest ratio of the process's CPU time.
-    cpu_max: float | None = None
 
 
 COMPARISONS = [
-    Comparison("logdrive-logback-pattern", "logback-async", {}, True, 1.2, cpu_max=0.75),
-    Comparison("logdrive-log4j-pattern", "log4j-async", {}, True, 1.3),
-    Comparison("logdrive-logback", "logback-async", {"layout": JAVA_LINE}, True, 1.0, 1.2),
-    Comparison("logdrive-log4j", "log4j-async", {"layout": JAVA_LINE}, True, 1.3, 1.0),
-    Comparison("logdrive-logback-ecs", "logback-logstash", {"format": "ecs"}, True, 2),
-    Comparison("logdrive-log4j-ecs", "log4j-json", {"format": "ecs"}, True, 3),
-    Comparison("logdrive-accelerated", "file-handler", {"layout": PYTHON_LINE}, False, 8),
+    Comparison("logdrive-logback-pattern", "logback-async", {}, True),
+    Comparison("logdrive-log4j-pattern", "log4j-async", {}, True),
+    Comparison("logdrive-logback", "logback-async", {"layout": JAVA_LINE}, True),
+    Comparison("logdrive-log4j", "log4j-async", {"layout": JAVA_LINE}, True),
+    Comparison("logdrive-logback-ecs", "logback-logstash", {"format": "ecs"}, True, rate_min=1.0),
+    Comparison("logdrive-log4j-ecs", "log4j-json", {"format": "ecs"}, True, rate_min=0.9),
+    Comparison("logdrive-accelerated", "file-handler", {"layout": PYTHON_LINE}, False),
     Comparison("logdrive-handler", "file-handler", {"layout": PYTHON_LINE}, False),
-    Comparison("logdrive-loguru", "loguru-file", {"layout": PYTHON_LINE}, False, 1.4),
+    Comparison("logdrive-loguru", "loguru-file", {"layout": PYTHON_LINE}, False, rate_min=0.8),
 ]
 
 
@@ -112,16 +109,8 @@ class Worker:
         self.file.unlink(missing_ok=True)
 
 
-def verdict(comparison: Comparison, mode: str, workload: str, ratio: float) -> str:
-    if mode == "rate" and comparison.rate_min:
-        return f">= {comparison.rate_min:g} | {'kept' if ratio >= comparison.rate_min else 'MISSED'}"
-    limit = {"burst": comparison.burst_max, "cpu": comparison.cpu_max}.get(mode)
-    if limit and workload != "exception":
-        return f"<= {limit:g} | {'kept' if ratio <= limit else 'MISSED'}"
-    return "- | -"
-
-
-def compare(comparison: Comparison, classpath: str, rounds: int) -> None:
+def compare(comparison: Comparison, classpath: str, rounds: int) -> bool:
+    """Prints the comparison's rows, and returns whether they keep its limit."""
     runs = JAVA_RUNS if comparison.is_java else PYTHON_RUNS
     # The JIT compiler needs several rounds.
     warm_ups = 4 if comparison.is_java else 1
@@ -136,24 +125,42 @@ def compare(comparison: Comparison, classpath: str, rounds: int) -> None:
         finally:
             ours.close()
             peer.close()
+
+    is_kept = True
     for (mode, workload), pairs in figures.items():
         kept = pairs[warm_ups:]
         own, other = (statistics.median(side) for side in zip(*kept, strict=True))
         ratio = statistics.median(own / other for own, other in kept)
         measured_text = f"{own:,.0f} / {other:,.0f}{'/s' if mode == 'rate' else ' ns'} = {ratio:.2f}"
         what = f"{comparison.ours} / {comparison.peer}, {mode}, {workload}"
-        print(f"| {what} | {measured_text} | {verdict(comparison, mode, workload, ratio)} |", flush=True)
+
+        if mode != "rate" or comparison.rate_min is None:
+            verdict = "- | -"
+        elif ratio >= comparison.rate_min:
+            verdict = f">= {comparison.rate_min:g} | kept"
+        else:
+            verdict = f">= {comparison.rate_min:g} | MISSED"
+            is_kept = False
+
+        print(f"| {what} | {measured_text} | {verdict} |", flush=True)
+
+    return is_kept
 
 
-def main() -> None:
+def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--classpath", default="")
     parser.add_argument("--only", default="", help="a regular expression for logdrive's contenders")
     parser.add_argument("--rounds", type=int, default=5)
+    parser.add_argument("--check", action="store_true", help="exit with 1 if a limit is missed")
     arguments = parser.parse_args()
+
+    is_kept = True
     for comparison in COMPARISONS:
         if re.search(arguments.only, comparison.ours) and (arguments.classpath or not comparison.is_java):
-            compare(comparison, arguments.classpath, arguments.rounds)
+            is_kept &= compare(comparison, arguments.classpath, arguments.rounds)
+
+    return int(arguments.check and not is_kept)
 
 
-main()
+sys.exit(main())

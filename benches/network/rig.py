@@ -54,8 +54,8 @@ class Rig(contextlib.ExitStack):
         self.corpus, self.peer = self.dir / "corpus", self.dir / "network"
         logs = b"".join(path.read_bytes() for path in sorted(loghub.glob("*.log")))
         self.corpus.write_bytes(with_accents(logs.replace(b"\n", b"")))
-        go = ["go", "build", "-buildvcs=false", "-o", str(self.peer), "./network"]
-        subprocess.run(go, cwd=ROOT / "benches/compare/go", check=True)
+        go = ["go", "build", "-buildvcs=false", "-o", str(self.peer), "."]
+        subprocess.run(go, cwd=ROOT / "benches/network/peer", check=True)
         self.loads = {str(prefix): self.dir / f"load{n}" for n, prefix in enumerate(prefixes)}
         for prefix, load in self.loads.items():
             source, lib = ROOT / "benches/network/load.c", Path(prefix).resolve() / "lib"

@@ -95,7 +95,7 @@ impl Used {
 /// Returns the time and resources that this took.
 ///
 /// `log` receives a message and must block until the producer has accepted it.
-pub fn measure(load: &Load, log: impl Fn(&[u8]) + Sync, finish: impl FnOnce()) -> Used {
+fn measure(load: &Load, log: impl Fn(&[u8]) + Sync, finish: impl FnOnce()) -> Used {
     let corpus = corpus(load.bytes);
     let lines = corpus.len() / load.bytes;
     let cpu_before = cpu_seconds("self");
@@ -125,16 +125,11 @@ pub fn measure(load: &Load, log: impl Fn(&[u8]) + Sync, finish: impl FnOnce()) -
     }
 }
 
-/// Sends `load` to the receiver at `address`. Panics if a record is not acknowledged.
-pub fn run(load: &Load, address: SocketAddr, extra: &str) -> Used {
-    run_at(load, &format!("receivers://{address}/bench"), extra)
-}
-
 /// Opens a client for `load` and delivers one warm-up record, so that the client is connected and
 /// its background threads are running. `extra` holds more URL options, each starting with `&`.
-pub fn client(load: &Load, target: &str, extra: &str) -> Client {
+fn client(load: &Load, address: SocketAddr, extra: &str) -> Client {
     let url = format!(
-        "{target}?codec={}&workers={}&name=bench-{}&ring.full=block&\
+        "receivers://{address}/bench?codec={}&workers={}&name=bench-{}&ring.full=block&\
          ring.full_deadline=60s&spool.full=block{extra}",
         load.codec,
         load.workers,
@@ -147,9 +142,9 @@ pub fn client(load: &Load, target: &str, extra: &str) -> Client {
     client
 }
 
-/// Sends `load` to `target`, a URL without options.
-pub fn run_at(load: &Load, target: &str, extra: &str) -> Used {
-    let client = client(load, target, extra);
+/// Sends `load` to the receiver at `address`. Panics if a record is not acknowledged.
+pub fn run(load: &Load, address: SocketAddr, extra: &str) -> Used {
+    let client = client(load, address, extra);
     let used = measure(
         load,
         |line| client.log(Severity::Info, line).expect("a full ring waits"),

@@ -1,6 +1,5 @@
 #!/usr/bin/env bash
-# The figures of docs/performance.md for Java: calls by JMH, then the distribution of calls under a
-# steady load.
+# Times Java's calls with JMH, and then their distribution under a steady load.
 #
 #   bindings/java/bench.sh [--short]      JAVA_HOME says which JDK; --short only shows that it
 #   works.
@@ -54,9 +53,9 @@ for run in json.load(open(sys.argv[1])):
     median[name] = figures["50.0"]
     print(f"{name:40} {figures['50.0']:8.1f} {figures['99.0']:8.1f}")
 rival = median["Log4jAsyncFileCalls.log4jAsyncFile"]
-print(f"direct, limit 50 ns: {median['DirectCalls.bytes']:.1f}")
+print(f"direct: {median['DirectCalls.bytes']:.1f} ns")
 for name in "logback", "log4j":
-    print(f"{name} appender / Log4j's async file call, limit 1.2: {median['AppenderCalls.' + name] / rival:.2f}")
+    print(f"{name} appender / Log4j's async file call: {median['AppenderCalls.' + name] / rival:.2f}")
 PYTHON
 
 "${BIN:-$target/$profile/logdrive}" receive --listen 127.0.0.1:0 --dir "$dir/received" >"$dir/listening" &

@@ -1,7 +1,7 @@
 //! Compares the cost of `logdrive_log`, called through the shared library, with the Rust log call.
 //!
-//! The C call should take at most 1.3 times as long. The two alternate in bursts that fit in a
-//! ring. The rings are drained after each round, so the timing excludes any backpressure.
+//! The two alternate in bursts that fit in a ring. The rings are drained after each round, so the
+//! timing excludes any backpressure.
 #![allow(
     clippy::unwrap_used,
     clippy::disallowed_methods,
@@ -22,7 +22,6 @@ use logdrive_core::{Client, Severity};
 const BURST: u64 = 10_000;
 const ROUNDS: usize = 101;
 const TEXT: &[u8] = &[b'x'; 200];
-const RATIO_MAX: f64 = 1.3;
 const INFO: i32 = Severity::Info as i32;
 
 type Log = extern "C" fn(*mut c_void, i32, *const c_char, usize) -> i32;
@@ -127,5 +126,5 @@ fn main() {
     let (rust_ns, c_ns) = (median(rust_ns), median(c_ns));
     let ratio = c_ns / rust_ns;
     println!("call of 200 B, median of {ROUNDS} bursts of {BURST}:");
-    println!("rust {rust_ns:.1} ns, C {c_ns:.1} ns, ratio {ratio:.2} (limit {RATIO_MAX})");
+    println!("rust {rust_ns:.1} ns, C {c_ns:.1} ns, ratio {ratio:.2}");
 }

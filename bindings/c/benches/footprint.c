@@ -70,7 +70,7 @@ int main(int count, char **arguments) {
   CHECK_CODE(logdrive_close(client, 5000), LOGDRIVE_OK);
   row("closed", threads);
   qsort(opened, OPENS, sizeof opened[0], compare);
-  printf("open: first to last of %d in order %.2f .. %.2f ms, median %.2f ms (limit 5)\n", OPENS, opened[0],
+  printf("open: first to last of %d in order %.2f .. %.2f ms, median %.2f ms\n", OPENS, opened[0],
          opened[OPENS - 1], opened[OPENS / 2]);
   return 0;
 }

@@ -59,7 +59,7 @@ int main(int count, char **arguments) {
   const std::string_view path = "/cart/checkout";
   measure("nothing: the timer alone", [](int) {});
   measure("log.info, no pairs", [&](int) { (void)log.info("request served"); });
-  measure("log.info, 3 pairs (limit 60)", [&](int i) {
+  measure("log.info, 3 pairs", [&](int i) {
     (void)log.info("request served", "path", path, "status", 200 + i, "cached", true);
   });
   measure("LOGDRIVE_INFO_WITH, 3 pairs and its place", [&](int i) {

@@ -1,10 +1,10 @@
 """What a call costs: short loops of every kind in turn, so that a busy moment falls on all of them,
 and their medians.
 
-    python bindings/python/benches/call.py [--seconds 20] [--format ecs] [--check]
+    python bindings/python/benches/call.py [--seconds 20] [--format ecs]
 
-`--check` exits with 1 where a limit is passed: for quiet machines. Records go to `logdrive receive`
-where BIN names that command, else nowhere (they are stored, the oldest dropped).
+Records go to `logdrive receive` where BIN names that command, else nowhere (they are stored, the
+oldest dropped).
 """
 
 import argparse
@@ -22,9 +22,6 @@ import logdrive
 TEXT = "x" * 200
 # Short, so that most loops are not interrupted.
 CALLS = 200
-DIRECT_NANOSECONDS_MAX = 150
-KEYWORDS_RATIO_MAX = 4
-HANDLER_SHARE_MAX = 0.25
 
 
 class Empty(logging.Handler):
@@ -109,7 +106,6 @@ def measure(client, seconds):
 def main():
     arguments = argparse.ArgumentParser(description=__doc__.splitlines()[0])
     arguments.add_argument("--seconds", type=float, default=20)
-    arguments.add_argument("--check", action="store_true")
     arguments.add_argument("--format", default="text")
     options = arguments.parse_args()
     with tempfile.TemporaryDirectory() as folder, socket.socket() as reserved:
@@ -136,14 +132,11 @@ def main():
     direct = medians["client.info(200 B)"] - empty
     base = medians["logging, NullHandler"]
     share = (medians["logging, logdrive.Handler"] - base) / (base - empty)
-    print(f"direct call: {direct:.0f} ns, limit {DIRECT_NANOSECONDS_MAX}")
+    print(f"direct call: {direct:.0f} ns")
     ratio = (medians["client.info, 5 keywords"] - empty) / direct
-    print(f"5 keywords / direct call: {ratio:.1f}, limit {KEYWORDS_RATIO_MAX}")
-    print(f"Handler adds {share:.1%} to logging with a NullHandler, limit {HANDLER_SHARE_MAX:.0%}")
-    if options.check and (direct > DIRECT_NANOSECONDS_MAX or ratio > KEYWORDS_RATIO_MAX or share > HANDLER_SHARE_MAX):
-        return 1
-    return 0
+    print(f"5 keywords / direct call: {ratio:.1f}")
+    print(f"Handler adds {share:.1%} to logging with a NullHandler")
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    main()

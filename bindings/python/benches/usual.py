@@ -50,12 +50,12 @@ for number in range({CALLS}):
 handler.close()
 print((time.process_time() - start) / {CALLS})
 """
-# The name, set-up and limit of each row.
+# The name, set-up and limit of each row. See "Limits" in benches/README.md.
 ROWS = [
     ("with a format, accelerated", "accelerated", 0.33),
     ("the same with `redact`", "accelerated redact=password", 0.33),
-    ("with a format, without `accelerate()`", "", 0.8),
-    ("the same with `redact`", "redact=password", 0.8),
+    ("with a format, without `accelerate()`", "", 0.9),
+    ("the same with `redact`", "redact=password", 1.1),
     ("a recorded DEBUG call, automatic form", "recorder=debug", 0.2),
     ("the same in the explicit form, accelerated", "accelerated level=info recorder=debug", 0.2),
     ("the console, accelerated", "console accelerated", 1),

@@ -23,8 +23,8 @@ import org.openjdk.jmh.annotations.TearDown;
 import org.openjdk.jmh.annotations.Warmup;
 
 /**
- * A call of each framework, two parameters in a text of about 200 B, through our appender; limit
- * 1.2 x {@link Log4jAsyncFileCalls}.
+ * A call of each framework, two parameters in a text of about 200 B, through our appender. Its
+ * peer is {@link Log4jAsyncFileCalls}.
  */
 @BenchmarkMode(Mode.SingleShotTime)
 @OutputTimeUnit(TimeUnit.NANOSECONDS)

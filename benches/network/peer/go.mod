@@ -1,4 +1,4 @@
-module logdrive.benches/compare
+module logdrive.benches/network
 
 go 1.26.8
 
