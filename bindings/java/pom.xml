@@ -23,6 +23,8 @@
     <jboss.version>2.1.19.Final</jboss.version>
     <!-- Receiver and tools for the tests; make java sets it. -->
     <tests.binary>${project.basedir}/../../target/debug/logdrive</tests.binary>
+    <!-- The tests mostly wait, so Surefire runs their classes in this many JVMs at once. -->
+    <forkCount>3</forkCount>
     <!-- Tags of tests that need other dependencies or another JVM; see the profile. -->
     <tests.excluded>unsupported-versions</tests.excluded>
     <!-- Boot's mere presence configures Logback and Log4j, and fails with their old versions. -->
@@ -272,6 +274,12 @@
       <id>without-virtual-threads</id>
       <activation><jdk>[1.8,24)</jdk></activation>
       <properties><tests.excluded>unsupported-versions,virtual-threads</tests.excluded></properties>
+    </profile>
+    <profile>
+      <!-- This variable enforces limits on time, which hold only for a test that runs alone. -->
+      <id>timing</id>
+      <activation><property><name>env.TEST_TIMING</name><value>1</value></property></activation>
+      <properties><forkCount>1</forkCount></properties>
     </profile>
   </profiles>
 </project>

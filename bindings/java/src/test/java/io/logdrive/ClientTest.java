@@ -66,7 +66,7 @@ class ClientTest {
     assertEquals(9, stats.delivered());
     assertEquals(0, stats.refused() + stats.dropped() + stats.stored());
     assertEquals(1, stats.value("receivers_connected"), stats.toString());
-    assertTrue(stats.values().keySet().stream().anyMatch(name -> name.startsWith("receiver.127.0.0.1:")));
+    assertTrue(stats.values().keySet().stream().anyMatch(name -> name.startsWith("receiver." + receiver.address())));
     assertEquals(9, receiver.verified("--expect", stats.instance() + ":9"));
     assertThrows(AssertionError.class, () -> receiver.verified("--expect", stats.instance() + ":10"));
   }
@@ -318,7 +318,8 @@ class ClientTest {
   @Test
   void aDeadlineThatPassesLosesNothing() throws Exception {
     try (Receiver unreachable = new Receiver()) {
-      String url = unreachable.url().replaceFirst("127.0.0.1:\\d+", "127.0.0.1:1");
+      unreachable.kill();
+      String url = unreachable.url();
       Client waiting = Logdrive.open(url);
       assertEquals(Code.OK, waiting.logger().info("stored"));
       assertEquals(Code.DEADLINE_EXCEEDED, waiting.flush(Duration.ofMillis(50)));

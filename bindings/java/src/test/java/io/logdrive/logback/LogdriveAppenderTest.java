@@ -293,14 +293,15 @@ class LogdriveAppenderTest {
    */
   @Test
   void aStopWaitsForNoReceiverThatIsAway() throws Exception {
-    LogdriveAppender appender = configure(receiver.url().replaceFirst("127.0.0.1:\\d+", "127.0.0.1:1"), "");
+    receiver.kill();
+    LogdriveAppender appender = configure(receiver.url(), "");
     Client client = appender.client();
     logger.info("stored");
     context.reset();
     assertFalse(client.stats().values().isEmpty(), "the client still tries, in the background");
     client.close(Duration.ZERO);
     String said = statuses(Status.WARN).toString();
-    assertTrue(said.contains("cannot reach") && said.contains("127.0.0.1:1: ") && said.contains("refused"), said);
+    assertTrue(said.contains("cannot reach") && said.contains(receiver.address() + ": ") && said.contains("refused"), said);
   }
 
   /** Records how long each stop took. */
@@ -349,7 +350,8 @@ class LogdriveAppenderTest {
 
   @Test
   void variablesWithoutAValueAreNamed() throws Exception {
-    configure("receivers://127.0.0.1:1/${TOPIC}", "<option>name=${NAME}</option><stream>${STREAM}</stream>");
+    String url = receiver.url().replace("/java-tests?", "/${TOPIC}?");
+    configure(url, "<option>name=${NAME}</option><stream>${STREAM}</stream>");
     List<Status> warnings = statuses(Status.WARN);
     for (String name : List.of("TOPIC", "NAME", "STREAM")) {
       long count = warnings.stream().filter(it -> it.getMessage().contains(name + "_IS_UNDEFINED")).count();

@@ -25,11 +25,25 @@ public final class Receiver implements AutoCloseable {
 
   private final Path dir;
   private Process process;
-  private String address = "127.0.0.1:0";
+  private String address = ownLoopbackHost() + ":0";
 
   public Receiver() throws IOException {
     dir = Files.createTempDirectory("logdrive-test-");
     start();
+  }
+
+  /**
+   * A loopback address that no other JVM of the tests uses. On a shared one, another JVM's receiver
+   * could take the port of a killed receiver, get its records, and prevent its restart.
+   */
+  private static String ownLoopbackHost() {
+    // A process ID has at most 22 bits. The offset avoids 127.0.*, where local services listen.
+    long pid = ProcessHandle.current().pid();
+    long high = 1 + (pid >> 16);
+    long middle = (pid >> 8) & 0xff;
+    long low = pid & 0xff;
+
+    return "127." + high + "." + middle + "." + low;
   }
 
   private void start() throws IOException {
@@ -124,6 +138,10 @@ public final class Receiver implements AutoCloseable {
   /** Apart from other tests' slots. */
   public String url() {
     return "receivers://" + address + "/java-tests?close.deadline=30s&ring.dir=" + dir + "/ring&spool.dir=" + dir + "/spool";
+  }
+
+  public String address() {
+    return address;
   }
 
   public Path dir() {
