@@ -4,8 +4,14 @@
 //! in first out, so that a chunk is reused while it is in the cache.
 //!
 //! The pool is in private memory, because recovery never allocates chunks.
+//!
+//! With pages of 16 or 64 KiB, adjacent chunks share a page, which can be freed only while no ring
+//! can get any of them. [`ChunkPool::cool`] therefore locks a chunk's cold neighbours. A log call
+//! never waits for such a lock: it takes another chunk.
 
-use crate::primitives::sync::{AtomicU32, AtomicU64, Ordering};
+use std::ops::Range;
+
+use crate::primitives::sync::{AtomicU8, AtomicU32, AtomicU64, Ordering};
 use crate::ring::layout;
 use crate::sys::memory::link::Link;
 use crate::sys::memory::prefetch;
@@ -15,6 +21,13 @@ use crate::sys::memory::prefetch;
 const COUNT_BITS: u32 = 19;
 const COUNT_MASK: u64 = (1 << COUNT_BITS) - 1;
 const _: () = assert!(layout::CHUNKS_MAX as u64 <= COUNT_MASK);
+
+/// The state of a chunk that is in the cold stack, or about to enter or leave it.
+const COLD: u8 = 0;
+/// The state of a cold chunk whose pages are being freed.
+const LOCKED: u8 = 1;
+/// The state of a chunk that was taken from the cold stack, until it returns there.
+const TAKEN: u8 = 2;
 
 /// The free chunks of an arena. Each is in exactly one of two stacks: `warm` if its memory is
 /// allocated, and otherwise `cold`. The fields share a cache line.
@@ -32,6 +45,8 @@ pub(crate) struct ChunkPool {
     /// The links of the `warm` and `cold` stacks, indexed by chunk. For a free chunk, the element
     /// is the [`Link`] to the next chunk down in its stack.
     below: Box<[AtomicU32]>,
+    /// [`COLD`], [`LOCKED`] or [`TAKEN`], indexed by chunk.
+    states: Box<[AtomicU8]>,
 }
 
 /// The head of a stack. From the lowest bit, it holds the [`Link`] to the top chunk, the stack's
@@ -68,6 +83,7 @@ impl ChunkPool {
             exhausted: AtomicU32::new(0),
             backed: AtomicU32::new(0),
             below: (0..count).map(|chunk| AtomicU32::new(link_to(chunk + 1).0)).collect(),
+            states: (0..count).map(|_| AtomicU8::new(COLD)).collect(),
         }
     }
 
@@ -153,7 +169,7 @@ impl ChunkPool {
             return None;
         }
 
-        let chunk = self.pop(&self.cold, floor)?;
+        let chunk = self.pop_cold(floor)?;
         if allocate(chunk) {
             // Relaxed: a count.
             self.backed.fetch_add(1, Ordering::Relaxed);
@@ -161,7 +177,7 @@ impl ChunkPool {
         }
 
         self.set_exhausted(true);
-        self.push(&self.cold, chunk);
+        self.push_cold(chunk);
         None
     }
 
@@ -170,15 +186,61 @@ impl ChunkPool {
         self.push(&self.warm, chunk);
     }
 
-    /// Gives up the memory of one free chunk, if any has memory, by calling `deallocate` with its
-    /// index. The chunk stays in the pool, but no ring can take it while `deallocate` runs.
-    pub(crate) fn cool(&self, deallocate: impl FnOnce(u32)) {
-        if let Some(chunk) = self.pop(&self.warm, 0) {
-            // Relaxed: a count.
-            self.backed.fetch_sub(1, Ordering::Relaxed);
-            deallocate(chunk);
+    /// Gives up the memory of one free chunk, if any has memory. `deallocate` gets that chunk and
+    /// the cold ones that adjoin it, up to `neighbours_max` on each side. They all stay in the
+    /// pool, but no ring can take them while `deallocate` runs.
+    pub(crate) fn cool(&self, neighbours_max: u32, deallocate: impl FnOnce(Range<u32>)) {
+        let Some(chunk) = self.pop(&self.warm, 0) else { return };
+        // Relaxed: a count.
+        self.backed.fetch_sub(1, Ordering::Relaxed);
+
+        let lowest = chunk.saturating_sub(neighbours_max);
+        let highest = (chunk + neighbours_max).min(self.states.len() as u32 - 1);
+        let (mut first, mut last) = (chunk, chunk);
+        while first > lowest && self.lock_if_cold(first - 1) {
+            first -= 1;
+        }
+        while last < highest && self.lock_if_cold(last + 1) {
+            last += 1;
+        }
+
+        deallocate(first..last + 1);
+
+        for neighbour in (first..chunk).chain(chunk + 1..=last) {
+            self.unlock(neighbour);
+        }
+        self.push_cold(chunk);
+    }
+
+    fn lock_if_cold(&self, chunk: u32) -> bool {
+        let state = &self.states[chunk as usize];
+        // Acquire: pairs with the release in `push_cold`, so the chunk's last use has ended.
+        state.compare_exchange(COLD, LOCKED, Ordering::Acquire, Ordering::Relaxed).is_ok()
+    }
+
+    fn unlock(&self, chunk: u32) {
+        // AcqRel: pairs with the swap in `pop_cold`, whichever comes first.
+        let was_popped = self.states[chunk as usize].swap(COLD, Ordering::AcqRel) == TAKEN;
+        if was_popped {
             self.push(&self.cold, chunk);
         }
+    }
+
+    /// Pops cold chunks until one is not locked. [`ChunkPool::unlock`] pushes the others back.
+    fn pop_cold(&self, floor: u32) -> Option<u32> {
+        loop {
+            let chunk = self.pop(&self.cold, floor)?;
+            // AcqRel: pairs with the swap in `unlock`, so pages are allocated after they are freed.
+            if self.states[chunk as usize].swap(TAKEN, Ordering::AcqRel) == COLD {
+                return Some(chunk);
+            }
+        }
+    }
+
+    fn push_cold(&self, chunk: u32) {
+        // Release: pairs with the acquire in `lock_if_cold`.
+        self.states[chunk as usize].store(COLD, Ordering::Release);
+        self.push(&self.cold, chunk);
     }
 
     #[inline(always)]
@@ -256,9 +318,36 @@ mod tests {
         assert_eq!((pool.count(), pool.free(), pool.used()), (1, 0, 1));
         assert_eq!(pool.take(0, unexpected), None);
         pool.give(0);
-        pool.cool(|chunk| assert_eq!((chunk, pool.warm()), (0, 0)));
+        pool.cool(0, |chunks| assert_eq!((chunks, pool.warm()), (0..1, 0)));
         pool.set_exhausted(false);
         assert_eq!((pool.count(), pool.free(), pool.warm()), (6, 6, 0));
+    }
+
+    #[test]
+    fn a_chunk_is_deallocated_with_its_cold_neighbours_only() {
+        let pool = ChunkPool::new(8);
+        while pool.take(0, |_| true).is_some() {}
+        pool.give(6);
+
+        for (chunk, expected) in [(1, 1..2), (3, 3..4), (2, 1..4), (0, 0..3), (4, 2..5), (7, 7..8)]
+        {
+            let mut deallocated = None;
+            pool.give(chunk);
+            pool.cool(2, |chunks| deallocated = Some(chunks));
+            assert_eq!(deallocated, Some(expected));
+        }
+    }
+
+    #[test]
+    fn a_taker_passes_over_locked_chunks_which_are_free_afterwards() {
+        let pool = ChunkPool::new(4);
+        pool.give(pool.take(0, |_| true).unwrap());
+
+        pool.cool(2, |chunks| assert_eq!((chunks, pool.take(0, |_| true)), (0..3, Some(3))));
+
+        let mut free = Vec::from_iter(std::iter::from_fn(|| pool.take(0, |_| true)));
+        free.sort_unstable();
+        assert_eq!(free, [0, 1, 2]);
     }
 
     #[test]
@@ -309,6 +398,31 @@ mod loom_tests {
             assert!(mine.is_some() && theirs.is_some());
             assert_ne!(mine, theirs);
             assert_eq!(pool.free(), 0);
+        });
+    }
+
+    #[test]
+    fn loom_a_taken_chunk_keeps_its_memory_while_a_neighbour_is_cooled() {
+        loom::model(|| {
+            let pool = Arc::new(ChunkPool::new(3));
+            let contents = Arc::new([0; 3].map(AtomicU32::new));
+            pool.give(pool.take(0, |_| true).unwrap());
+
+            let taker = {
+                let (pool, contents) = (pool.clone(), contents.clone());
+                loom::thread::spawn(move || {
+                    let chunk = pool.take_cold(0, |_| true).unwrap();
+                    contents[chunk as usize].store(7, Ordering::Relaxed);
+                    chunk
+                })
+            };
+            pool.cool(1, |chunks| {
+                chunks.for_each(|chunk| contents[chunk as usize].store(0, Ordering::Relaxed));
+            });
+
+            let taken = taker.join().unwrap();
+            assert_eq!(contents[taken as usize].load(Ordering::Relaxed), 7);
+            assert_eq!(pool.free(), 2);
         });
     }
 }

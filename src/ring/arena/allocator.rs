@@ -12,6 +12,7 @@ use crate::ring::layout::{self, Description};
 use crate::ring::pool::ChunkPool;
 use crate::ring::position::SingleWriterAtomic;
 use crate::ring::raw::Memory;
+use crate::sys::memory::page_bytes;
 
 /// The arena's table of rings and its table of call-site descriptors get their memory in steps of
 /// this many bytes.
@@ -195,8 +196,11 @@ impl Allocator<'_> {
         let kept = chunks.max(for_rings.saturating_sub(self.pool.used()));
 
         for _ in 0..self.pool.warm().saturating_sub(kept).min(RETURNED_CHUNKS_MAX) {
-            self.pool.cool(|chunk| {
-                self.memory.deallocate(self.description.chunk_at(chunk), layout::CHUNK_BYTES);
+            // Chunks are aligned to 4 KiB. A larger page reaches into this many on either side.
+            let neighbours_max = (page_bytes() / layout::CHUNK_BYTES) as u32;
+            self.pool.cool(neighbours_max, |chunks| {
+                let at = self.description.chunk_at(chunks.start);
+                self.memory.deallocate(at, chunks.len() * layout::CHUNK_BYTES);
             });
         }
     }
@@ -213,14 +217,17 @@ impl Allocator<'_> {
 mod tests {
     use std::os::unix::fs::MetadataExt;
     use std::sync::Arc;
+    use std::sync::atomic::Ordering;
 
     use crate::primitives::ids::InstanceId;
     use crate::ring::tests::{drain_all, info};
     use crate::ring::{Arena, Consumer, Options, Refusal, RingWriter};
     use crate::sys::memory::mapping::Mapping;
+    use crate::sys::memory::page_bytes;
 
+    /// Several tests share `/dev/shm`, which has 64 MiB in a container.
     const OPTIONS: Options = Options {
-        bytes: 64 << 20,
+        bytes: 8 << 20,
         threads_max: 4096,
         reserve_percent: 10,
         record_bytes_max: 1 << 18,
@@ -253,21 +260,52 @@ mod tests {
         std::iter::from_fn(|| writer.push(&info(&[b'x'; 200])).ok()).count()
     }
 
+    /// The most that an idle arena holds. Each of its parts is rounded to whole pages.
+    fn idle_kib_max() -> u64 {
+        208 + 12 * page_bytes() as u64 / 1024
+    }
+
     #[test]
     fn memory_follows_a_burst_and_is_returned() {
         let sparse = Sparse::new();
         let mut writer = sparse.thread();
-        assert!(sparse.kib() <= 256, "{} KiB", sparse.kib());
+        assert!(sparse.kib() <= idle_kib_max(), "{} KiB", sparse.kib());
         let accepted = burst(&mut writer);
-        assert!(accepted >= 240_000, "{accepted}");
+        assert!(accepted >= 30_000, "{accepted}");
         let mut consumer = Consumer::new(sparse.arena.clone());
         let (records, positions) = drain_all(&mut consumer);
         assert_eq!(records.len(), accepted + 1);
         consumer.release(&positions);
         (0..100).for_each(|_| sparse.arena.allocator().cool_down(2));
-        assert!(sparse.kib() <= 256, "{} KiB", sparse.kib());
+        assert!(sparse.kib() <= idle_kib_max(), "{} KiB", sparse.kib());
         writer.push(&info(&[b'y'; 100_000])).unwrap();
         assert_eq!(drain_all(&mut consumer).0, [vec![b'y'; 100_000]]);
+    }
+
+    #[test]
+    fn memory_is_returned_in_any_order_and_chunks_in_use_keep_their_bytes() {
+        for seed in 0..10 {
+            let sparse = Sparse::new();
+            let allocator = sparse.arena.allocator();
+            let take = || allocator.pool.take(0, |chunk| allocator.allocate_chunk(chunk));
+            let mut chunks = Vec::from_iter(std::iter::from_fn(take));
+            fastrand::Rng::with_seed(seed).shuffle(&mut chunks);
+            let outer_words = |chunk| {
+                let [start, end] = [chunk, chunk + 1].map(|it| allocator.description.chunk_at(it));
+                [start, end - 8].map(|at| allocator.memory.word(at))
+            };
+            for word in chunks.iter().copied().flat_map(outer_words) {
+                word.store(7, Ordering::Relaxed);
+            }
+
+            for chunk in chunks {
+                let found = outer_words(chunk).map(|word| word.load(Ordering::Relaxed));
+                assert_eq!(found, [7, 7], "seed {seed}, chunk {chunk}");
+                allocator.pool.give(chunk);
+                allocator.cool_down(0);
+            }
+            assert!(sparse.kib() <= idle_kib_max(), "seed {seed}: {} KiB", sparse.kib());
+        }
     }
 
     #[test]
@@ -277,7 +315,7 @@ mod tests {
         let mut idle =
             Vec::from_iter(std::iter::from_fn(|| RingWriter::obtain(sparse.arena.clone())));
         idle.iter_mut().for_each(|thread| thread.push(&info(b"once")).unwrap());
-        assert!(idle.len() > 1500 && burst(&mut busy) > 100_000);
+        assert!(idle.len() > 187 && burst(&mut busy) > 12_500);
     }
 
     #[test]

@@ -35,7 +35,7 @@ struct Reading {
 }
 
 /// Returns the page size: 4 KiB, or up to 64 KiB on ARM.
-pub(in crate::sys) fn page_bytes() -> usize {
+pub(crate) fn page_bytes() -> usize {
     // SAFETY: sysconf touches no memory of ours.
     let bytes = unsafe { libc::sysconf(libc::_SC_PAGESIZE) };
     usize::try_from(bytes).expect("every Linux has a page size")

@@ -187,14 +187,16 @@ impl Mapping {
     /// If the range is out of bounds.
     pub fn deallocate(&self, range: Range<usize>) {
         self.check(range.start, range.len());
-        let is_whole = range.start.is_multiple_of(page_bytes()) && range.len() >= page_bytes();
+        let page_bytes = page_bytes();
+        let pages = range.start.next_multiple_of(page_bytes)..range.end - range.end % page_bytes;
+
         // `MADV_REMOVE` applies only to shared mappings.
-        if is_whole && self.guarded.is_registered() {
+        if !pages.is_empty() && self.guarded.is_registered() {
             // SAFETY: the range is inside the mapping and stays mapped, and no reference to its
             // bytes exists.
             let _hint = unsafe {
-                let start = self.map.as_mut_ptr().add(range.start);
-                os::advise(start, range.len(), Advice::Remove)
+                let start = self.map.as_mut_ptr().add(pages.start);
+                os::advise(start, pages.len(), Advice::Remove)
             };
         }
     }
