@@ -206,9 +206,11 @@ impl Socket {
         let Ok(stream) = self.stream.get() else { return false };
         // Linux reports no peer address once both sides have closed. If the peer closed first, our
         // FIN is still unacknowledged, and the address is reported.
-        let has_peer = stream.peer_addr();
-        matches!(stream.take_error(), Ok(None))
-            && has_peer.is_err_and(|error| error.kind() == io::ErrorKind::NotConnected)
+        // macOS answers with `EINVAL`, and does not wait for that acknowledgement.
+        let Err(error) = stream.peer_addr() else { return false };
+        let is_closed = matches!(error.raw_os_error(), Some(libc::ENOTCONN | libc::EINVAL));
+
+        is_closed && matches!(stream.take_error(), Ok(None))
     }
 
     /// Returns the descriptor to register with the poller.

@@ -5,11 +5,16 @@
 //! last. Rust's thread-locals are destroyed in reverse order of first use, so ours could go too
 //! early. Registering a thread-local destructor also allocates and takes the dynamic loader's lock,
 //! which a thread's first record must not do.
+//!
+//! The portable backend uses a thread-local destructor all the same, because macOS has freed the
+//! thread-locals before it runs our key's.
 
 use std::cell::Cell;
 use std::panic::catch_unwind;
 
 use once_cell::race::OnceBox;
+
+use crate::sys::os;
 
 static KEY: OnceBox<libc::pthread_key_t> = OnceBox::new();
 
@@ -27,12 +32,12 @@ pub enum Purpose {
 
 type Hook = Cell<Option<fn()>>;
 
-/// Runs the hooks from a thread-local destructor, if no pthread key is available.
+/// Runs the hooks from a thread-local destructor, where no pthread key can.
 struct Fallback;
 
 impl Drop for Fallback {
     fn drop(&mut self) {
-        run_hooks();
+        end(std::ptr::null_mut());
     }
 }
 
@@ -44,17 +49,22 @@ thread_local! {
 /// Registers `hook` to run when the calling thread ends, replacing any earlier one for `purpose`.
 ///
 /// It does not run when `main` returns or the process calls `exit`, so exit handlers can still log.
-/// If the process has used all its 1,024 keys, the hook runs among the thread-local destructors.
+/// On macOS, or if the process has used all its 1,024 keys, the hook runs among the thread-local
+/// destructors instead.
 pub fn call_at_end(purpose: Purpose, hook: fn()) {
     HOOKS.with(|hooks| hooks[purpose as usize].set(Some(hook)));
 
-    let has_key = KEY.get().copied().or_else(create_key).is_some_and(|key| {
-        // SAFETY: the key is never deleted, and its value only has to be other than null.
-        unsafe { libc::pthread_setspecific(key, std::ptr::dangling()) == 0 }
-    });
+    let has_key = os::THREAD_LOCALS_OUTLIVE_KEYS && set_key();
     if !has_key {
         let _destroyed = FALLBACK.try_with(|_registered| ());
     }
+}
+
+/// Makes the key's destructor run for the calling thread. Returns whether it will.
+fn set_key() -> bool {
+    let Some(key) = KEY.get().copied().or_else(create_key) else { return false };
+    // SAFETY: the key is never deleted, and its value only has to be other than null.
+    unsafe { libc::pthread_setspecific(key, std::ptr::dangling()) == 0 }
 }
 
 fn run_hooks() {
@@ -94,7 +104,7 @@ extern "C" fn end(_: *mut libc::c_void) {
     }
 }
 
-#[cfg(test)]
+#[cfg(all(test, target_os = "linux", not(logdrive_posix)))]
 mod tests {
     use super::*;
 
