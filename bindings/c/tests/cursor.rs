@@ -114,8 +114,8 @@ fn modules_do_not_share_the_ids_and_bindings_of_an_inline_function() {
 #[test]
 fn plugins_with_the_released_header_and_this_one_write_their_own_records() {
     let dir = tempfile::tempdir().unwrap();
-    let released = support::root().join("tests/compat/programs/02ecb96/include");
-    let released = format!("-iquote{}", released.display());
+    let headers = support::released_headers("02ecb96");
+    let released = format!("-iquote{}", headers.path().display());
     let mut plugins = Vec::new();
     for (number, header) in ["-g0", &released, "-g0"].into_iter().enumerate() {
         let options = ["-DPLUGIN", "-shared", "-fPIC", COUNTING, header];
@@ -149,8 +149,8 @@ fn the_arguments_of_a_macro_may_point_into_temporaries() {
 fn a_module_has_two_thread_local_words_however_many_files_include_the_header() {
     const TABLE_BYTES: usize = 2048;
     const SOURCE: &str = "c/one_table.c";
-    let released = support::root().join("tests/compat/programs/02ecb96/include");
-    let released = format!("-iquote{}", released.display());
+    let headers = support::released_headers("02ecb96");
+    let released = format!("-iquote{}", headers.path().display());
     for (compiler, lto) in support::by_compiler([
         ("gcc", "-fno-lto"),
         ("gcc", "-flto"),

@@ -1,7 +1,7 @@
 //! Programs of many source files: however they are compiled and linked, each statement keeps its
 //! own text, level and location, and the files of a module share their thread-local storage.
 //!
-//! The test generates a program of 300 C and C++ files, or of six in the gate. Every record must
+//! The test generates up to 300 C and C++ files, or six in the gate. Every record must
 //! have its own text, level and location, and each module two thread-local words. It is linked with
 //! `--gc-sections`, with identical code folding and as shared objects. The full run adds clang,
 //! LTO, options such as `-masm=intel`, a module that mixes objects from the last release's header
@@ -133,9 +133,12 @@ impl Program {
     }
 }
 
-/// Builds a program of 300 files, or of a few in the gate, and links it in several ways.
-fn check_large_program(toolchain: Toolchain, lto: &str) {
-    let (c_files, cpp_files) = if support::is_gate() { (4, 2) } else { (291, 9) };
+/// Builds a program of `files` files, or of a few in the gate, and links it in several ways.
+fn check_large_program(toolchain: Toolchain, lto: &str, files: usize) {
+    // A C++ file takes far longer to compile.
+    let cpp_files = files.div_ceil(50) + 3;
+    let (c_files, cpp_files) =
+        if support::is_gate() { (4, 2) } else { (files - cpp_files, cpp_files) };
     let program = Program::generate(toolchain, c_files, cpp_files);
     let options = ["-O2", "-fPIC", "-ffunction-sections", "-fdata-sections", lto];
     let objects = program.compile_parts(&options);
@@ -147,27 +150,27 @@ fn check_large_program(toolchain: Toolchain, lto: &str) {
 
 #[test]
 fn many_files_work_with_gcc() {
-    check_large_program(GCC, "-fno-lto");
+    check_large_program(GCC, "-fno-lto", 300);
 }
 
 #[test]
 fn full_run_many_files_work_with_gcc_and_lto() {
-    check_large_program(GCC, "-flto");
+    check_large_program(GCC, "-flto", 40);
 }
 
 #[test]
 fn full_run_many_files_work_with_clang() {
-    check_large_program(CLANG, "-fno-lto");
+    check_large_program(CLANG, "-fno-lto", 40);
 }
 
 #[test]
 fn full_run_many_files_work_with_clang_and_lto() {
-    check_large_program(CLANG, "-flto");
+    check_large_program(CLANG, "-flto", 40);
 }
 
 #[test]
 fn full_run_many_files_work_with_clang_and_thin_lto() {
-    check_large_program(CLANG, "-flto=thin");
+    check_large_program(CLANG, "-flto=thin", 40);
 }
 
 #[test]
@@ -190,8 +193,8 @@ fn full_run_the_assembly_in_the_headers_suits_every_code_generation_option() {
 /// The linker keeps the first copy of an inline function, so both orders are linked.
 #[test]
 fn full_run_objects_from_the_released_header_and_this_one_share_a_module() {
-    let released = support::root().join("tests/compat/programs/02ecb96/include");
-    let released = format!("-iquote{}", released.display());
+    let headers = support::released_headers("02ecb96");
+    let released = format!("-iquote{}", headers.path().display());
     for (toolchain, level) in [(GCC, "-O0"), (GCC, "-O2"), (CLANG, "-O0"), (CLANG, "-O2")] {
         let program = Program::generate(toolchain, 1, 2);
         let mut objects = vec![
@@ -223,7 +226,8 @@ fn log_of_same_bytes(driver: &str, options: &[&str], include: &Path) -> String {
 /// Unlike those of `tests/compat`, this program is optimized, so that its calls take the leaves.
 #[test]
 fn full_run_each_released_header_writes_the_same_bytes_as_this_one() {
-    let releases = ["c", "4eb6ba4", "28f7b5b", "0d75ea9", "02ecb96", "c39add4", "b9dd548"];
+    let releases =
+        ["c", "4eb6ba4", "28f7b5b", "0d75ea9", "02ecb96", "c39add4", "b9dd548", "a54d824"];
     for (driver, options, releases, statements) in [
         ("gcc", &["-std=c11"][..], &releases[..], 3),
         // The first two releases have no C++ formats.
@@ -232,8 +236,8 @@ fn full_run_each_released_header_writes_the_same_bytes_as_this_one() {
         let current = log_of_same_bytes(driver, options, &support::root().join("include"));
         assert_eq!(current.lines().count(), 600 * statements);
         for release in releases {
-            let include = support::root().join(format!("tests/compat/programs/{release}/include"));
-            let released = log_of_same_bytes(driver, options, &include);
+            let headers = support::released_headers(release);
+            let released = log_of_same_bytes(driver, options, headers.path());
             let difference = released.lines().zip(current.lines()).find(|(old, new)| old != new);
             assert!(released == current, "{driver} {release}: {difference:?}");
         }

@@ -22,6 +22,22 @@ pub fn root() -> &'static Path {
     package().ancestors().nth(2).unwrap()
 }
 
+/// Unpacks the headers of a folder of `tests/compat/programs`.
+pub fn released_headers(release: &str) -> tempfile::TempDir {
+    let archive = root().join(format!("tests/compat/programs/{release}/include.tar.gz"));
+    let dir = tempfile::tempdir().unwrap();
+    succeed(
+        Command::new("tar")
+            .args(["--strip-components=1", "-xzf"])
+            .arg(archive)
+            .arg("-C")
+            .arg(dir.path()),
+    );
+    // Otherwise the compiler would take the current headers.
+    assert!(dir.path().join("logdrive.h").is_file());
+    dir
+}
+
 /// Returns the path of `liblogdrive.so`.
 pub fn library() -> PathBuf {
     built("liblogdrive.so", "-p logdrive-c")
