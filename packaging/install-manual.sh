@@ -11,5 +11,6 @@ cd "$(dirname "$0")/.."
 rm -f "$directory"/docs/*.md
 examples=$(grep -oh '\.\./examples/[^)#]*' docs/*.md bindings/*/README.md | cut -c 4- | grep -v README)
 for file in README.md CHANGELOG.md CONTRIBUTING.md SECURITY.md docs/*.* bindings/*/README.md $examples; do
-    install -D -m 644 "$file" "$directory/$file"
+    mkdir -p "$directory/$(dirname "$file")"
+    install -m 644 "$file" "$directory/$file"
 done

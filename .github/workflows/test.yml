@@ -52,8 +52,4 @@ jobs:
     steps:
       - uses: actions/checkout@v4
       - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal
-      - name: Install the bash and GNU tools that the checks use
-        run: |
-          brew install bash coreutils
-          echo "$(brew --prefix coreutils)/libexec/gnubin" >>"$GITHUB_PATH"
-      - run: make --keep-going test
+      - run: make --keep-going demo test

@@ -22,6 +22,7 @@ declare -A system_packages=(
     [image]='skopeo umoci ca-certificates'
     [java]='openjdk-17-jdk-headless maven'
     [network]='iproute2 nftables procps curl openssl'
+    [podman]='podman crun'
     [rsyslog]=rsyslog
 )
 
@@ -166,6 +167,7 @@ rust-cross)
     # The standard libraries for macOS and Windows, and the compiler that built them.
     conda_install --no-deps rust{,-std-{"$(uname -m)"-unknown-linux-gnu,aarch64-apple-darwin,x86_64-pc-windows-msvc}}=1.96.0
     ;;
+zig) pip_install ziglang==0.13.0 cargo-zigbuild==0.24.1 ;;
 rust-oldest)
     # The minimum version, as in Cargo.toml.
     conda_install --no-deps rust{,-std-"$(uname -m)"-unknown-linux-gnu}=1.89.0

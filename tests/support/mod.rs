@@ -124,8 +124,12 @@ impl Drop for ReceiverProcess {
 }
 
 /// Returns a loopback address unique to this process, so that its tests never reach the receivers
-/// of another test process.
+/// of another test process. macOS has only 127.0.0.1, and runs only one test process.
 pub fn process_loopback_ip() -> IpAddr {
+    if cfg!(any(target_vendor = "apple", logdrive_posix)) {
+        return IpAddr::V4(Ipv4Addr::LOCALHOST);
+    }
+
     // A process ID has at most 22 bits (proc(5), pid_max), so it fits in 127.64.0.0/10.
     let [_, high, middle, low] = std::process::id().to_be_bytes();
     IpAddr::V4(Ipv4Addr::new(127, 64 | high, middle, low))

@@ -2,11 +2,7 @@
 
 #![allow(unsafe_code, reason = "the standard library has no kill, fork or openpty")]
 
-use std::fs::File;
-use std::io::{Read, Write};
-use std::os::fd::{AsRawFd, FromRawFd};
-use std::os::unix::fs::OpenOptionsExt;
-use std::process::{Child, Command, ExitStatus};
+use std::process::{Child, Command};
 
 /// Sends a signal to a child. `name` is written as for kill(1): `TERM` or `-TERM`.
 ///
@@ -62,7 +58,13 @@ impl Drop for Running {
 }
 
 /// Runs `logdrive` on a pseudo-terminal and types `keys`. Returns its status and its output.
-pub fn logdrive_on_terminal(arguments: &[&str], keys: &str) -> (ExitStatus, String) {
+#[cfg(target_os = "linux")]
+pub fn logdrive_on_terminal(arguments: &[&str], keys: &str) -> (std::process::ExitStatus, String) {
+    use std::fs::File;
+    use std::io::{Read, Write};
+    use std::os::fd::{AsRawFd, FromRawFd};
+    use std::os::unix::fs::OpenOptionsExt;
+
     let mut options = File::options();
     options.read(true).write(true).custom_flags(libc::O_NOCTTY);
     let mut master = options.open("/dev/ptmx").unwrap();

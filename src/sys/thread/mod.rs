@@ -387,8 +387,8 @@ mod tests {
         let host = std::thread::spawn(|| {
             // SAFETY: a set of bits, and a structure of numbers.
             let (mut core, mut priority) = unsafe { std::mem::zeroed::<(_, libc::sched_param)>() };
-            // SAFETY: the first core; the set has room for it.
-            unsafe { libc::CPU_SET(0, &mut core) };
+            // SAFETY: `CPU_SET` checks that the set has room for the current core.
+            unsafe { libc::CPU_SET(libc::sched_getcpu().try_into().unwrap(), &mut core) };
             // SAFETY: of the calling thread, from a whole set.
             assert_eq!(unsafe { libc::sched_setaffinity(0, size_of_val(&core), &core) }, 0);
             priority.sched_priority = 1;
@@ -399,7 +399,10 @@ mod tests {
             (scheduling(), start("test", scheduling).unwrap().join().unwrap())
         });
         let (pinned, ours) = host.join().unwrap();
-        assert_ne!(pinned, everywhere, "one core of several, or the policy");
+        // An ordinary user with a single core can change neither setting.
+        if std::thread::available_parallelism().unwrap().get() > 1 {
+            assert_ne!(pinned, everywhere);
+        }
         assert_eq!(ours, everywhere);
     }
 

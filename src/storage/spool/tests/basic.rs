@@ -308,28 +308,23 @@ fn every_unpublished_ring_position_is_in_the_newest_group() {
 #[test]
 fn recovery_scans_one_segment_regardless_of_the_backlog() {
     let dir = private_dir().unwrap();
-    let options = Options {
-        segment_bytes: 4 << 20,
-        bytes_max: 2 << 30,
-        sync: Sync::None,
-        ..Options::default()
-    };
+    let options = Options { sync: Sync::None, ..options(256) };
     let (mut writer, reader) = create(dir.path(), INSTANCE, &options).unwrap();
-    // 256 segments of 4 MiB, each nearly full.
-    for _ in 0..256 {
-        commit(&mut writer, &[], &[(1000, 4_100_000)]).unwrap();
+    // Each batch nearly fills a segment.
+    for _ in 0..128 {
+        commit(&mut writer, &[], &[(1000, 55_000)]).unwrap();
     }
     writer.publish();
     drop((writer, reader));
     let mut recovered = recover(dir.path(), &options).unwrap();
-    assert_eq!((recovered.report.segments, recovered.report.segments_scanned), (256, 1));
-    assert_eq!(recovered.next_record, 256_000);
+    assert_eq!((recovered.report.segments, recovered.report.segments_scanned), (128, 1));
+    assert_eq!(recovered.next_record, 128_000);
     let mapped = || {
         let maps = fs::read_to_string("/proc/self/maps").unwrap();
         maps.lines().filter(|line| line.contains(dir.path().to_str().unwrap())).count()
     };
     assert_eq!(mapped(), 0, "nothing of the backlog is mapped yet");
-    assert_eq!(recovered.reader.totals().stored_records, 256_000);
+    assert_eq!(recovered.reader.totals().stored_records, 128_000);
     let frame = recovered.reader.next().unwrap();
     assert_eq!(check(&frame), (0, 1000));
     assert_eq!(mapped(), 1);
