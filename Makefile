@@ -7,26 +7,46 @@
 TEST := build-test unit smoke
 BUILD := build wheel jar
 LINT := fmt clippy features scripts shared-build host-features versions
-GATE := doctest process privileged models faults exactly-once c python java compat
-# What only the full run has.
-FULL := docs book workflows install-test image interop network loom asan fuzz-smoke posix c-package tracing-counts wire faults-absent darwin msrv rust-hosts aarch64 released-tests twin programs timing
-CHECKS := $(TEST) $(BUILD) $(LINT) $(GATE) $(FULL)
+GATE := doctest large-pages process privileged models faults exactly-once c python java compat
+
+# The groups of the full run, each with the builds that its checks do not make themselves. Together
+# they have every check of the gate: `interop` includes `exactly-once`.
+GROUP_lint := $(LINT) docs book workflows resumption msrv
+GROUP_core := build unit smoke doctest large-pages process privileged models faults
+GROUP_peers := interop network image install-test
+GROUP_bindings := wheel jar c python java rust-hosts
+GROUP_programs := wheel jar compat released-tests twin programs timing
+GROUP_unsafe := loom asan fuzz-smoke
+GROUP_platforms := container posix darwin aarch64
+GROUP_packages := c-package wire tracing-counts faults-absent
+GROUP_NAMES := lint core peers bindings programs unsafe platforms packages
+GROUP_TARGETS := $(addprefix test-,$(GROUP_NAMES))
+FULL := $(foreach name,$(GROUP_NAMES),$(GROUP_$(name)))
+RESUME := TEST_TIER=full IN_FULL_RUN=1 .ci/checks --resume setup
+
+CHECKS := $(sort $(TEST) $(GATE) $(FULL))
 TASKS := setup soak miri audit release bench bench-bindings
 
 .PHONY: help demo demo-control install uninstall test lint gate gate-tests test-all format docs-generate \
-	header-generate set-version $(CHECKS) $(TASKS)
+	header-generate set-version $(GROUP_TARGETS) $(CHECKS) $(TASKS)
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-16s %s\n", $$1, $$2 }' Makefile
+	@echo "  groups of test-all: $(GROUP_TARGETS)"
 	@echo "  single checks: $(CHECKS)"
+
+# With these arguments, cargo selects the features of `make test` for an example or a test. The demos
+# and the tests therefore share one build, which `make shared-build` checks.
+TEST_BUILD := -p logdrive -p logdrive-bindings --features $(shell cat .ci/test-features.txt)
 
 demo: ## log to three receivers, kill one, verify delivery (FILES="..." to use your own logs)
 	@echo "Eight threads log for 16 seconds to three receivers, one of which is killed and restarted."
 	@echo "Then each line is read back and compared. The first time this is built, which takes a few minutes."
-	@cargo run --profile demo -p logdrive-demo -- $(FILES)
+	@cargo build $(TEST_BUILD) -p logdrive-demo --example demo
+	@"$${CARGO_TARGET_DIR:-target}/debug/examples/demo" $(FILES)
 
 demo-control: ## find a noisy statement, limit it and change levels in a running service
-	@cargo build -p logdrive -p logdrive-demo --features logdrive/cli --bin logdrive --bin shop
+	@cargo build $(TEST_BUILD) -p logdrive-demo --bin logdrive --example shop
 	@examples/demo/control.sh "$${CARGO_TARGET_DIR:-target}/debug"
 
 PREFIX ?= /usr/local
@@ -39,9 +59,16 @@ install: ## build the command and install it, stripped, with the manual (PREFIX=
 uninstall: ## remove the command, the C library and the manual, but no records (PREFIX=/usr/local)
 	packaging/uninstall.sh "$(DESTDIR)$(PREFIX)"
 
+# The unit tests and the scripts in .ci/ need Linux. `make posix` runs the other branch.
 test: ## unit tests, and the main job from end to end; needs only Rust and gcc
+ifeq ($(shell uname),Darwin)
+	cargo build $(TEST_BUILD) -p logdrive-c --lib --test smoke
+	cargo test $(TEST_BUILD) --test smoke -- --test-threads=1 --skip=::child_process
+	@echo "On macOS, only these smoke tests run. All other tests need Linux."
+else
 	@.ci/tools >/dev/null
 	@.ci/checks $(TEST)
+endif
 
 lint: ## formatting and linters; also needs Python
 	@TEST_TIER=gate .ci/checks $(LINT)
@@ -52,9 +79,11 @@ gate: ## what CI runs after make test: set up, build, lint and test (root)
 gate-tests: ## all tests of CI again, from the build of make gate (root)
 	@TEST_TIER=gate .ci/checks unit smoke $(GATE)
 
-# `interop` includes `exactly-once`.
-test-all: ## every check, with every toolchain and the full counts (root)
-	@TEST_TIER=full .ci/checks $(TEST) setup $(BUILD) $(LINT) $(filter-out exactly-once,$(GATE)) $(FULL)
+test-all: ## every check that has not passed on this tree, with the full counts (root)
+	@$(RESUME) $(BUILD) $(filter-out $(BUILD),$(FULL))
+
+$(GROUP_TARGETS): test-%:
+	@$(RESUME) $(GROUP_$*)
 
 setup: ## install Debian packages on this host (root) and peers under target/peers
 book: ## render the manual as a searchable site in target/book, and check its links (mdBook)
@@ -62,7 +91,7 @@ soak: ## the suites with large counts, for over three hours (SOAK_SECONDS=600)
 miri: ## the ring's unsafe code under Miri (nightly)
 audit: ## check dependencies for security advisories (cargo-audit)
 release: ## build and test all packages in target/packages (PLATFORMS="...")
-bench: ## benchmarks, and the comparison with other libraries
+bench: ## benchmarks, and the comparison with Quill
 bench-bindings: ## the overhead of each binding, with its limits
 
 python: wheel

@@ -15,7 +15,9 @@ if [ -z "${FRESH_SEEDS:-}" ]; then export PROPTEST_RNG_SEED=${PROPTEST_RNG_SEED:
 umask 022
 peers_dir=${PEERS_DIR:-$PWD/target/peers}
 # The one build configuration of all tiers. maturin builds the Python package.
-features=cli,log,slog,tracing,opentelemetry,crash_points
+features=$(<.ci/test-features.txt)
+# Otherwise `network` would compile everything again. The other tiers avoid its dependencies.
+if [ -n "${IN_FULL_RUN:-}" ]; then features=zookeeper,$features; fi
 workspace=("${locked[@]}" --workspace --exclude logdrive-python --features "$features")
 # The packages of `make test`. They select the same features as the workspace, with fewer crates.
 main_packages=("${locked[@]}" -p logdrive -p logdrive-bindings --features "$features")
@@ -169,6 +171,11 @@ require_matches() {
 # because intermittent failures are often faults of the product.
 run_tests() {
     build_workspace --quiet && require_matches "$@" && nextest run --retries 0 "$@"
+}
+
+# The full run has the timed tests in `timing`, which checks their limits as well as their outcomes.
+leave_timed_tests_to_timing() {
+    if [ -n "${IN_FULL_RUN:-}" ] && [ -z "${TEST_TIMING:-}" ]; then export NEXTEST_PROFILE=untimed; fi
 }
 
 # Prints the arguments that select the tests of the C library.

@@ -3,7 +3,8 @@
 # process and reads its last DEBUG records.
 # Usage: control.sh DIRECTORY_WITH_BINARIES
 set -euo pipefail
-PATH=$(cd "$1" && pwd):$PATH
+built=$(cd "$1" && pwd)
+PATH=$built:$built/examples:$PATH
 work=$(mktemp -d)
 cd "$work"
 

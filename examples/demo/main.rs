@@ -27,9 +27,9 @@ use crate::receivers::Receivers;
 use crate::screen::Screen;
 
 const THREADS: u32 = 8;
-/// Lines that each thread logs per second.
-const RATE: u64 = 20_000;
-/// The number of lines that a thread logs between sleeps. At `RATE`, that is one burst per 2.5 ms.
+/// Lines that each thread logs per second. `make demo` uses the unoptimised build of the tests.
+const RATE: u64 = if cfg!(debug_assertions) { 5_000 } else { 20_000 };
+/// The number of lines that a thread logs between sleeps.
 const BURST: u64 = 50;
 const RUN: Duration = Duration::from_secs(16);
 const KILL_AT: Duration = Duration::from_secs(5);
@@ -113,7 +113,8 @@ fn open(receivers: &Receivers) -> Result<(Client, tempfile::TempDir), Box<dyn Er
     let mut config = Config::new();
     config.set("url", &receivers.url())?;
     config.set("ring.dir", &rings.path().to_string_lossy())?;
-    // On a busy machine the threads then slow down, instead of having lines refused.
+    // On a busy machine the threads then slow down, instead of having lines refused or dropped.
+    config.set("spool.full", "block")?;
     config.set("ring.full", "block")?;
     config.set("ring.full_deadline", "10s")?;
     Ok((Client::start(&config)?, rings))

@@ -33,7 +33,12 @@ pub struct Screen {
 impl Screen {
     pub fn new(lines: &str) -> Self {
         let rate = grouped(u64::from(THREADS) * RATE);
-        println!("logdrive demo: {THREADS} threads, {rate} lines/s, 3 receivers; {lines}\n");
+        println!("logdrive demo: {THREADS} threads, {rate} lines/s, 3 receivers; {lines}");
+        if cfg!(debug_assertions) {
+            println!("This is a debug build at a fixed rate. For speed, see docs/performance.md.");
+        }
+        println!();
+
         Self {
             is_terminal: io::stdout().is_terminal(),
             drawn_lines: 0,

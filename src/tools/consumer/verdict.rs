@@ -1,4 +1,4 @@
-//! The last line of `logdrive verify` for the demo, which is built without the command.
+//! The last line of `logdrive verify` for the demo, which does not run the command.
 
 use std::error::Error;
 use std::ops::Range;
