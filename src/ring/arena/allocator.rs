@@ -217,9 +217,9 @@ impl Allocator<'_> {
 mod tests {
     use std::os::unix::fs::MetadataExt;
     use std::sync::Arc;
-    use std::sync::atomic::Ordering;
 
     use crate::primitives::ids::InstanceId;
+    use crate::ring::position::SingleWriterAtomic;
     use crate::ring::tests::{drain_all, info};
     use crate::ring::{Arena, Consumer, Options, Refusal, RingWriter};
     use crate::sys::memory::mapping::Mapping;
@@ -295,11 +295,11 @@ mod tests {
                 [start, end - 8].map(|at| allocator.memory.word(at))
             };
             for word in chunks.iter().copied().flat_map(outer_words) {
-                word.store(7, Ordering::Relaxed);
+                word.store_release(7);
             }
 
             for chunk in chunks {
-                let found = outer_words(chunk).map(|word| word.load(Ordering::Relaxed));
+                let found = outer_words(chunk).map(|word| word.load_acquire());
                 assert_eq!(found, [7, 7], "seed {seed}, chunk {chunk}");
                 allocator.pool.give(chunk);
                 allocator.cool_down(0);
