@@ -15,7 +15,11 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 from xml.etree import ElementTree
 
-PREVIOUS_RELEASE = "b9dd5481"
+sys.dont_write_bytecode = True
+
+import selection
+
+PREVIOUS_RELEASE = "a54d8242"
 CHECKOUT = Path(__file__).resolve().parents[2]
 EXCEPTIONS = CHECKOUT / "tests/compat/exceptions.txt"
 EXCEPTION = re.compile(
@@ -33,8 +37,6 @@ PRODUCT = [
     "bindings/python/python",
     "bindings/python/src",
 ]
-# The other suites check the sources, or need root or third-party servers.
-RUST_SUITES = ["cli", "end_to_end", "facades", "fork", "security", "sidecar", "smoke"]
 # Entry points of subprocesses, tests for more toolchains, and checks of the release's own files.
 NOT_RUN = re.compile(
     r"::child_process|^(oldest|full_run)_|^the_header_is_what_cbindgen|::relative_links_and_anchors"
@@ -121,11 +123,31 @@ def rustc_flags(package_name: str) -> list[str]:
     return flags
 
 
-def rust_suite(name: str, package: Path, flags: list[str], tree: Path) -> Iterator[Result]:
+def source_of(test: str, root: Path) -> Path:
+    """Returns the file that defines a Rust test, in the suite whose first file is `root`."""
+    if root.name != "main.rs":
+        return root
+
+    *modules, _function = test.split("::")
+    while modules:
+        module = root.parent.joinpath(*modules)
+        for path in (module.with_suffix(".rs"), module / "mod.rs"):
+            if path.exists():
+                return path
+        modules.pop()
+    return root
+
+
+def rust_suite(
+    name: str, package: Path, flags: list[str], tree: Path, files: set[Path]
+) -> Iterator[Result]:
     """Compiles with rustc, because cargo would build the product again for another workspace."""
     source = package / f"tests/{name}.rs"
     if not source.exists():
         source = package / f"tests/{name}/main.rs"
+    if not any(path == source or path.is_relative_to(package / "tests" / name) for path in files):
+        return
+
     # Tests look for the libraries and examples in the directory above their own.
     program = TARGET / "debug/released-tests" / name
     program.parent.mkdir(exist_ok=True)
@@ -149,6 +171,7 @@ def rust_suite(name: str, package: Path, flags: list[str], tree: Path) -> Iterat
     yield from compile_tests(rustc, r"^(/.+?\.rs):\d+:\d+: error", tree)
 
     tests = re.findall(r"^(\S+): test$", output_of(program, "--list"), re.M)
+    tests = [test for test in tests if source_of(test, source) in files]
     with concurrent.futures.ThreadPoolExecutor(WORKERS) as pool:
         yield from pool.map(run_test, [test for test in tests if not NOT_RUN.search(test)])
 
@@ -160,27 +183,27 @@ def junit_results(report: Path) -> Iterator[Result]:
         yield Result(f"{case.get('classname')}.{case.get('name')}", not problems, output)
 
 
-def rust(tree: Path) -> Iterator[Result]:
+def rust(tree: Path, files: set[Path]) -> Iterator[Result]:
     flags = rustc_flags("logdrive")
-    for name in RUST_SUITES:
-        yield from rust_suite(name, tree, flags, tree)
+    for name in selection.RUST_SUITES:
+        yield from rust_suite(name, tree, flags, tree, files)
 
 
-def c(tree: Path) -> Iterator[Result]:
+def c(tree: Path, files: set[Path]) -> Iterator[Result]:
     flags = rustc_flags("logdrive-c")
     package = tree / "bindings/c"
     for source in sorted(package.glob("tests/*.rs")):
-        yield from rust_suite(source.stem, package, flags, tree)
+        yield from rust_suite(source.stem, package, flags, tree, files)
 
 
-def python(tree: Path) -> Iterator[Result]:
+def python(tree: Path, files: set[Path]) -> Iterator[Result]:
     if "WHEEL" not in os.environ:
         sys.exit("the wheel is missing or out of date; run `make wheel`")
 
     report = tree / "pytest.xml"
     done = run(
         os.environ["PYTHON"], "-m", "pytest", "--continue-on-collection-errors",
-        f"--numprocesses={WORKERS}", f"--junitxml={report}",
+        f"--numprocesses={WORKERS}", f"--junitxml={report}", *sorted(files),
         cwd=tree / "bindings/python",
         BINARY=str(COMMAND),
     )  # fmt: skip
@@ -190,7 +213,7 @@ def python(tree: Path) -> Iterator[Result]:
     yield from junit_results(report)
 
 
-def java(tree: Path) -> Iterator[Result]:
+def java(tree: Path, files: set[Path]) -> Iterator[Result]:
     if "JAR" not in os.environ:
         sys.exit("the jar is missing or out of date; run `make jar`")
 
@@ -205,7 +228,13 @@ def java(tree: Path) -> Iterator[Result]:
     goals = ["resources:testResources", "compiler:testCompile@default-testCompile"]
     yield from compile_tests(lambda: maven(*goals), r"^\[ERROR\] (/.+?\.java):\[", tree)
 
-    done = maven("surefire:test", f"-Dtests.binary={COMMAND}", "-Dmaven.test.failure.ignore")
+    classes = sorted(str(path.relative_to(project / "src/test/java")) for path in files)
+    done = maven(
+        "surefire:test",
+        f"-Dtest={','.join(classes)}",
+        f"-Dtests.binary={COMMAND}",
+        "-Dmaven.test.failure.ignore",
+    )
     if done.returncode != 0:
         sys.exit(done.stdout)
     for report in sorted(project.glob("target/surefire-reports/TEST-*.xml")):
@@ -225,7 +254,9 @@ def exceptions_of(commit: str, language: str) -> set[str]:
     return tests
 
 
-def judge(language: str, results: Iterator[Result], exceptions: set[str]) -> bool:
+def judge(
+    language: str, results: Iterator[Result], exceptions: set[str], may_be_empty: bool
+) -> bool:
     """Prints the results, and returns whether exactly the exceptions have failed."""
     passed = 0
     failures = set()
@@ -245,23 +276,46 @@ def judge(language: str, results: Iterator[Result], exceptions: set[str]) -> boo
 
     failed = len(failures ^ exceptions)
     print(f"{passed} passed, {failed} failed, 0 skipped", flush=True)
-    return passed > 0 and failed == 0
+    return (passed > 0 or may_be_empty) and failed == 0
+
+
+def select(reasons: dict[str, str | None], tree: Path, runs_all: bool) -> set[Path]:
+    """Returns the test files to run, and prints why each runs or is left out."""
+    files = set()
+    for path, reason in reasons.items():
+        if reason is None and not runs_all:
+            print(f"left out {path}: the checkout has the same tests")
+            continue
+        print(f"selected {path}: {reason or '--all'}")
+        files.add(tree / path)
+
+    print(f"{len(files)} of {len(reasons)} files are selected", flush=True)
+    return files
 
 
 def main() -> int:
     suites = {"rust": rust, "c": c, "python": python, "java": java}
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--only", choices=suites, help="run the tests of one language")
+    parser.add_argument("--all", action="store_true", help="also run the unchanged tests")
     parser.add_argument("release", nargs="?", default=PREVIOUS_RELEASE, help="a commit")
     arguments = parser.parse_args()
     commit = output_of("git", "rev-parse", "--verify", f"{arguments.release}^{{commit}}").strip()
+    changed = selection.changed_files(CHECKOUT, commit, PRODUCT)
 
     status = 0
     for language in [arguments.only] if arguments.only else suites:
         print(f"The {language} tests of {arguments.release}", flush=True)
         tree = (TARGET / "released-tests" / language).resolve()
         extract(commit, tree)
-        if not judge(language, suites[language](tree), exceptions_of(commit, language)):
+
+        reasons = selection.reasons_to_run(language, tree, changed)
+        files = select(reasons, tree, arguments.all)
+        results = suites[language](tree, files) if files else iter([])
+
+        # Some files have only helpers, or only tests of NOT_RUN.
+        may_be_empty = len(files) < len(reasons)
+        if not judge(language, results, exceptions_of(commit, language), may_be_empty):
             status = 1
     return status
 
