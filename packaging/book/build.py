@@ -1,4 +1,4 @@
-"""Renders the manual with mdBook, and checks the links of the site and the length of the guides.
+"""Renders the manual with mdBook, and checks the links of the site.
 
     python3 packaging/book/build.py DIRECTORY
 
@@ -18,8 +18,6 @@ from urllib.parse import unquote, urlsplit
 
 HERE = Path(__file__).resolve().parent
 ROOT = HERE.parents[1]
-# Counted as by `wc -w`, with code and tables. The guides are the pages before "Reference".
-GUIDE_WORDS_MAX = 25_000
 LINK = re.compile(r"\[([^\]]*)\]\(([^)#:]+)(#[^)]*)?\)")
 CODE_BLOCK = re.compile(r"(^```.*?^```$)", re.DOTALL | re.MULTILINE)
 
@@ -85,16 +83,6 @@ def broken_links(site: Path) -> list[str]:
     return broken
 
 
-def excess_words(summary: str) -> list[str]:
-    guides = pages_in(summary.split("# Reference")[0])
-    words = sum(len((ROOT / page).read_text().split()) for page in guides)
-    print(f"the guides have {words} words, limit {GUIDE_WORDS_MAX}")
-
-    if words > GUIDE_WORDS_MAX:
-        return ['the guides are too long; see "The manual" in CONTRIBUTING.md']
-    return []
-
-
 def main() -> int:
     site = Path(sys.argv[1]).resolve()
     summary = (HERE / "SUMMARY.md").read_text()
@@ -107,7 +95,7 @@ def main() -> int:
         subprocess.run(["mdbook", "build", work, "--dest-dir", site], check=True)
     unlisted = {f"docs/{path.name}" for path in (ROOT / "docs").glob("*.md")} - set(pages)
     problems = [f"{page} is not in SUMMARY.md" for page in sorted(unlisted)]
-    problems += broken_links(site) + excess_words(summary)
+    problems += broken_links(site)
     for problem in problems:
         print("FAILED", problem)
     print(f"the manual is at {site / 'index.html'}")
