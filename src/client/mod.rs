@@ -265,7 +265,7 @@ impl Client {
         let client = Self::over(fork_chain.map_err(start_error)?.holding(locks), None);
 
         if !client.fork_chain().settings().client.is_command {
-            client.fork_chain().recover_last_lines();
+            client.fork_chain().start_recovery();
         }
         Ok(client)
     }

@@ -168,6 +168,7 @@ fn check_spool(settings: &Settings) -> Result<(), ConfigError> {
     let spool = &settings.spool;
     if let (Some(ring_dir), Some(spool_dir)) = (&settings.ring.dir, &spool.dir)
         && ring_dir == spool_dir
+        && !settings.has_rings_in_state_dir()
     {
         return contradiction(
             ("spool.dir", spool_dir.display()),

@@ -4,6 +4,7 @@
 //! warning quotes the value of an option in a URL, which may be a credential.
 
 use crate::config::error::{excerpt, nearest};
+use crate::config::settings::Settings;
 use crate::config::table::OPTIONS;
 use crate::config::{Config, URL, additional};
 use crate::outputs::local::LocalTarget;
@@ -24,13 +25,25 @@ pub(super) fn find(config: &Config) -> Vec<String> {
 
     warnings.extend(value(config, "level").split(',').filter_map(level_as_name));
     warnings.extend(misseparated_names(value(config, "redact")));
-    for option in ["spool.dir", "ring.dir"] {
+    for option in ["state.dir", "spool.dir", "ring.dir"] {
         warnings.extend(unexpanded_path(option, value(config, option)));
     }
     if let Some(LocalTarget::File(path)) = &config.groups.local.place {
         warnings.extend(literal_placeholder(&path.to_string_lossy()));
     }
     warnings
+}
+
+/// Adds a warning if the values that a client redacts are written to its volume.
+pub(super) fn warn_of_unredacted_rings(settings: &mut Settings) {
+    const WARNING: &str = "the rings in state.dir hold values before `redact` hides them; to keep \
+        those off the disk, set spool.dir instead, at the risk of the last records before a kill";
+
+    // Each additional destination has brought its own copy.
+    settings.client.config_warnings.retain(|known| known != WARNING);
+    if settings.has_rings_in_state_dir() && settings.batch.redact.is_some() {
+        settings.client.config_warnings.push(WARNING.to_owned());
+    }
 }
 
 /// Returns the value of `option` that takes precedence, which is empty if none was given.

@@ -34,7 +34,7 @@ pub(super) struct Prepared {
     slot_dirs: SlotDirs,
     /// Whether the directories held no slot before ours.
     was_vacant: bool,
-    has_orphans: bool,
+    needs_recovery: bool,
     encoder: Box<Encoder>,
     new_encoder: NewEncoder,
 }
@@ -80,12 +80,12 @@ impl Prepared {
         let topic_metadata = prepare::topic_metadata(&settings);
         let encoder = Box::new(Encoder::new(settings.clone(), topic_metadata.clone(), pid)?);
         let (stores, ()) = Stores::make(&slot_dirs, &settings, descriptors, add)?;
-        let has_orphans = !was_vacant && slot_dirs.inventory(scan).has_orphans();
+        let needs_recovery = !was_vacant && slot_dirs.inventory(scan).needs_recovery();
 
         let tracker = FlushTracker::default();
         let shared = stores.share(settings, clock, topic_metadata, tracker, counters, local_output);
         let new_encoder = workers::further_encoders(&shared, pid);
-        Ok(Self { stores, shared, slot_dirs, was_vacant, has_orphans, encoder, new_encoder })
+        Ok(Self { stores, shared, slot_dirs, was_vacant, needs_recovery, encoder, new_encoder })
     }
 
     /// Builds this destination's batcher, which reads from `rings`, and its sender. Returns the
@@ -101,7 +101,7 @@ impl Prepared {
         warnings: Arc<Warnings>,
         direct: &DirectWriter,
     ) -> Branch {
-        let Self { stores, shared, slot_dirs, was_vacant, has_orphans, encoder, new_encoder } =
+        let Self { stores, shared, slot_dirs, was_vacant, needs_recovery, encoder, new_encoder } =
             self;
         let telemetry = Telemetry::new(&shared, arena, &stores.writer, warnings.clone());
         let workers = Workers::new(&shared, *encoder, new_encoder, arena.bytes());
@@ -114,7 +114,7 @@ impl Prepared {
         let durability =
             DurabilityWarnings::new(&shared, &stores.writer.disk_status(), &stores.slot);
 
-        let starts_now = has_orphans || !others.is_empty();
+        let starts_now = needs_recovery || !others.is_empty();
         if !others.is_empty() {
             orphan::keep_positions(&slot_dirs, &stores.adopt_options(&shared.settings));
             for source in &mut others {
@@ -144,7 +144,7 @@ impl Prepared {
             backpressure,
             durability,
         );
-        if has_orphans && shared.settings.spool.full != SpoolFull::DropOldest {
+        if needs_recovery && shared.settings.spool.full != SpoolFull::DropOldest {
             // A process of a crash loop may log all its records before its batcher runs.
             batcher.admit();
         }

@@ -93,6 +93,7 @@ pub(crate) use crate::pipeline::batcher::source;
 pub(crate) use crate::pipeline::direct::{
     ConsoleLine, DirectWriter, Outcome as DirectOutcome, Switch,
 };
+pub(crate) use crate::pipeline::recovery::heir::LazyOpener;
 pub(crate) use crate::pipeline::recovery::survey;
 #[cfg(feature = "cli")]
 pub(crate) use crate::pipeline::recovery::{discard, preview};
@@ -172,8 +173,7 @@ impl StartOptions {
 /// Rejects configured directories and log files that can never be used.
 pub(crate) fn check_dirs(settings: &Settings) -> Result<(), StartError> {
     let chosen = [("ring.dir", &settings.ring.dir), ("spool.dir", &settings.spool.dir)];
-    let chosen = chosen.map(|(option, dir)| (option, dir.as_deref()));
-    slots::check_chosen(chosen, &settings.client.name)?;
+    slots::check_chosen(chosen.map(|(option, dir)| (option, dir.as_deref())), settings)?;
     // Commands check their output themselves.
     if let Some(place) = settings.local.place.as_ref()
         && !settings.client.is_command
@@ -327,6 +327,8 @@ impl Pipeline {
         }
         let warnings = Warnings::new(&settings, main.counters);
         warnings.extend(of_earlier_runs);
+        let destinations = settings.each_destination().iter();
+        warnings.extend(destinations.filter_map(|it| survey::denied_spool(it)).collect());
 
         let contexts = Vec::from_iter(prepared.iter().map(|it| it.shared.clone()));
         let log_files = LogFiles::open(&settings, &contexts);
@@ -394,6 +396,13 @@ impl Pipeline {
     /// at run time. The batcher polls a file for such changes (see `control`).
     pub(crate) fn control(&self, client: Weak<dyn Controlled>) {
         self.branches[0].telemetry.controlled.get_or_init(|| client);
+    }
+
+    /// Names the ancestor that has opened the client, and can adopt this pipeline's slots.
+    pub(crate) fn set_opener(&self, opener: &Arc<LazyOpener>) {
+        for branch in &self.branches {
+            branch.telemetry.opener.get_or_init(|| opener.clone());
+        }
     }
 
     /// Returns whether the background threads of the client's first destination were started.

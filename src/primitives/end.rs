@@ -17,7 +17,7 @@
 //! | [`EndKind`] | Stated by |
 //! |---|---|
 //! | `exact` | The close, once the rings are empty, or the recovery of those rings |
-//! | `cut` | Recovery that finds no rings and no end, or moves the rings to a new instance |
+//! | `cut` | Recovery that finds no end and no rings of this boot, or moves the rings |
 //! | `damaged` | Whoever finds the rings corrupt or truncated |
 //! | `open` | A close, for a limited number of the other slots of its name that remain |
 //! | `open` | A `kafka://` client for itself, since its batches carry no name |

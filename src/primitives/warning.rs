@@ -5,7 +5,8 @@ use std::fmt;
 use crate::primitives::event::Callback;
 
 /// Ends the description of records that wait in a spool which is in shared memory.
-pub(crate) const REBOOT_ERASES: &str = "; without spool.dir, a reboot would erase them";
+pub(crate) const REBOOT_ERASES: &str = "; without spool.dir, a reboot would erase them, \
+    and so would a container's stop (set state.dir to a volume)";
 
 /// A problem that needs attention. See [`Config::on_warning`](crate::Config::on_warning).
 ///
@@ -61,7 +62,8 @@ pub enum WarningKind {
     /// has begun to lead to another cluster, and a Kafka cluster that denies idempotence. An `http`
     /// server that responds with a web page is reported once.
     Configuration,
-    /// A topic that an [`Outage`](Self::Outage) warning named is no longer blocked.
+    /// A topic that an [`Outage`](Self::Outage) warning named is no longer blocked, or an outage
+    /// has ended before its warning could be delivered.
     Resumed,
     /// Records flow, but a margin has been gone for 10 seconds: some servers fail, the standby is
     /// in use, discovery or a credential file is broken, or the lag keeps growing.

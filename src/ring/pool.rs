@@ -29,6 +29,9 @@ const LOCKED: u8 = 1;
 /// The state of a chunk that was taken from the cold stack, until it returns there.
 const TAKEN: u8 = 2;
 
+/// The number of withheld chunks while no memory can be allocated at all.
+const EXHAUSTED: u32 = u32::MAX;
+
 /// The free chunks of an arena. Each is in exactly one of two stacks: `warm` if its memory is
 /// allocated, and otherwise `cold`. The fields share a cache line.
 #[repr(C, align(64))]
@@ -37,8 +40,8 @@ pub(crate) struct ChunkPool {
     warm: AtomicU64,
     /// The head ([`Top`]) of the stack of free chunks that need memory allocated before use.
     cold: AtomicU64,
-    /// Non-zero while no memory can be allocated. Unallocated chunks then do not count as free.
-    exhausted: AtomicU32,
+    /// The number of cold chunks that can get no memory for now, and so do not count as free.
+    withheld: AtomicU32,
     /// The number of chunks that have memory. The stacks cannot tell, because a chunk is in neither
     /// during its allocation, which may fail.
     backed: AtomicU32,
@@ -80,7 +83,7 @@ impl ChunkPool {
         Self {
             warm: AtomicU64::new(0),
             cold: AtomicU64::new(Top(0).followed_by(link_to(0), count).0),
-            exhausted: AtomicU32::new(0),
+            withheld: AtomicU32::new(0),
             backed: AtomicU32::new(0),
             below: (0..count).map(|chunk| AtomicU32::new(link_to(chunk + 1).0)).collect(),
             states: (0..count).map(|_| AtomicU8::new(COLD)).collect(),
@@ -89,7 +92,7 @@ impl ChunkPool {
 
     /// Returns the number of usable chunks, in use or free.
     pub(crate) fn count(&self) -> u32 {
-        self.below.len() as u32 - if self.is_exhausted() { len(&self.cold) } else { 0 }
+        self.below.len() as u32 - self.withheld().min(len(&self.cold))
     }
 
     /// Returns the number of chunks that can be taken. Like all counts here, it may be stale.
@@ -113,22 +116,40 @@ impl ChunkPool {
         len(&self.warm)
     }
 
-    #[inline]
-    fn usable_cold(&self) -> u32 {
-        if self.is_exhausted() { 0 } else { len(&self.cold) }
+    /// Returns the number of chunks that have no memory.
+    pub(crate) fn cold(&self) -> u32 {
+        len(&self.cold)
     }
 
     #[inline]
-    pub(crate) fn is_exhausted(&self) -> bool {
+    fn usable_cold(&self) -> u32 {
+        len(&self.cold).saturating_sub(self.withheld())
+    }
+
+    #[inline]
+    fn withheld(&self) -> u32 {
         // Relaxed: a hint. A stale value costs one refusal or one failed allocation.
-        self.exhausted.load(Ordering::Relaxed) != 0
+        self.withheld.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn is_exhausted(&self) -> bool {
+        self.withheld() == EXHAUSTED
+    }
+
+    /// Lets `more` further chunks get memory, or as many as make `total_min` in all. The reserves
+    /// for WARN and for quiet rings then apply to that smaller pool.
+    pub(crate) fn limit_growth(&self, more: u32, total_min: u32) {
+        let withheld_max = (self.below.len() as u32).saturating_sub(total_min);
+        let withheld = len(&self.cold).saturating_sub(more).min(withheld_max);
+        // Relaxed: see `withheld`.
+        self.withheld.store(withheld, Ordering::Relaxed);
     }
 
     /// Sets whether memory is exhausted. While `is_exhausted` is true, the pool hands out only
     /// chunks that are already backed by memory.
     pub(crate) fn set_exhausted(&self, is_exhausted: bool) {
-        // Relaxed: see `is_exhausted`.
-        self.exhausted.store(is_exhausted.into(), Ordering::Relaxed);
+        // Relaxed: see `withheld`.
+        self.withheld.store(if is_exhausted { EXHAUSTED } else { 0 }, Ordering::Relaxed);
     }
 
     /// Takes a chunk unless that would leave fewer than `floor` free. An unallocated chunk is first
@@ -165,11 +186,7 @@ impl ChunkPool {
     /// the caller resets that with `set_exhausted(false)`.
     #[cold]
     pub(crate) fn take_cold(&self, floor: u32, allocate: impl FnOnce(u32) -> bool) -> Option<u32> {
-        if self.is_exhausted() {
-            return None;
-        }
-
-        let chunk = self.pop_cold(floor)?;
+        let chunk = self.pop_cold(floor.saturating_add(self.withheld()))?;
         if allocate(chunk) {
             // Relaxed: a count.
             self.backed.fetch_add(1, Ordering::Relaxed);

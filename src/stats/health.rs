@@ -274,7 +274,7 @@ pub(super) fn hazards(stats: &Snapshot) -> [Hazard; 4] {
         (
             "cannot write the spool, so a crash would lose records; free space or set spool.dir",
             "cannot create the ring file, so a crash would lose recent records; enlarge /dev/shm \
-             or set ring.dir",
+             or set ring.dir; with state.dir, free space there",
         )
     };
 

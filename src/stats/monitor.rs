@@ -121,7 +121,7 @@ impl Monitor {
             && stored > 0
             && self.reported.insert(Subject::Undelivered, (now, 0)).is_none()
         {
-            let cause = health.obstacles().unwrap_or_else(|| health::NO_ACKNOWLEDGEMENT.to_owned());
+            let cause = cause_of_backlog(health);
             let lost = if stats.spool_memory_mode {
                 "; those that are only in memory are lost"
             } else {
@@ -282,6 +282,20 @@ impl Monitor {
 
     fn is_due(&self, subject: Subject, now: Moment) -> bool {
         self.reported.get(&subject).is_none_or(|(at, _)| now.since(*at) >= INTERVAL)
+    }
+}
+
+/// Says why a close or exit has left records, and whether more time could have helped.
+fn cause_of_backlog(health: &Health) -> String {
+    const MORE_TIME: &str = "to wait longer, raise close.deadline";
+    let is_connected = health.stats.sender.receivers.iter().any(|server| server.is_connected);
+    match health.obstacles() {
+        None => format!("{} in time; {MORE_TIME}", health::NO_ACKNOWLEDGEMENT),
+        // A store that limits its rate responds with errors too.
+        Some(errors) if is_connected && health.stats.sender.delivered > 0 => {
+            format!("{errors}; {MORE_TIME}")
+        }
+        Some(errors) => errors,
     }
 }
 

@@ -20,6 +20,7 @@ pub const ESSENTIAL: [(&str, &str, &str); 10] = [
     ("format", "Text or JSON", "`text`"),
     ("attributes", "Fields for every record", "none"),
     ("redact", "Fields whose values are hidden", "none"),
+    ("state.dir", "The volume on which a container keeps its records", "none"),
     ("spool.dir", "Where records wait for delivery", "shared memory"),
     ("spool.bytes_max", "How much may wait", "up to 64 MiB in memory, 1 GiB on disk"),
     ("spool.sync", "Whether waiting records survive a power failure", "`none`"),
@@ -139,7 +140,7 @@ pub const SECTIONS: &[Section] = &[
             wait in the spool, which absorbs outages. See docs/guarantees.md for what happens when \
             either is full.",
         common: &[
-            "spool.dir", "spool.bytes_max", "spool.sync", "spool.full", "ring.full",
+            "state.dir", "spool.dir", "spool.bytes_max", "spool.sync", "spool.full", "ring.full",
             "ring.full_deadline", "spool.order",
         ],
         tuning: &[

@@ -268,8 +268,8 @@ fn flush(
 
     let mut outcomes = Vec::new();
     for (client, request) in clients.iter().zip(requests) {
-        let has_heir = client.fork_chain().is_opener_parent();
-        outcomes.push(request.map(|request| request.wait_at_exit(has_heir, go_on)));
+        let is_child = client.fork_chain().is_opener_parent();
+        outcomes.push(request.map(|request| request.wait_at_exit(is_child, go_on)));
     }
     for request in retiring_requests {
         request.wait_at_exit(false, go_on);
@@ -282,6 +282,7 @@ fn flush(
 
 fn request_flush(client: &dyn OpenClient) -> Option<FlushRequest> {
     client.begin_exit();
+    client.fork_chain().stop_inheriting();
     client.fork_chain().start_for_orphans();
     client.fork_chain().start_for_refusals();
     client.fork_chain().leave_redo_logs();

@@ -31,7 +31,7 @@ use crate::pipeline;
 use crate::pipeline::flush::Occasion;
 use crate::pipeline::source::RecordSource;
 use crate::pipeline::{
-    Descriptors, DirectWriter, HeldLogFiles, Pipeline, StartError, StartOptions, survey,
+    Descriptors, DirectWriter, HeldLogFiles, LazyOpener, Pipeline, StartError, StartOptions, survey,
 };
 use crate::primitives::clock::Clock;
 use crate::primitives::error::{Code, Error};
@@ -166,6 +166,8 @@ pub(crate) struct ForkChain {
     opener: u64,
     opener_pid: u32,
     opener_view: FileView,
+    /// Set if the client was opened without a slot, and has a server.
+    lazy_opener: Option<Arc<LazyOpener>>,
     /// Only the opener locks this, so a fork cannot leave it locked for anyone who waits.
     held_log_files: Mutex<HeldLogFiles>,
     /// Nobody waits for this mutex, because a fork can leave it locked.
@@ -207,7 +209,9 @@ impl ForkChain {
         }
 
         let held_log_files = Mutex::new(HeldLogFiles::open(&settings));
-        Ok(Self { held_log_files, ..Self::unstarted(settings) })
+        let has_server = settings.all_destinations().any(|it| it.local.place.is_none());
+        let lazy_opener = has_server.then(LazyOpener::new).flatten().map(Arc::new);
+        Ok(Self { held_log_files, lazy_opener, ..Self::unstarted(settings) })
     }
 
     fn unstarted(settings: Arc<Settings>) -> Self {
@@ -223,6 +227,7 @@ impl ForkChain {
             opener: fork::generation(),
             opener_pid: std::process::id(),
             opener_view: FileView::current(),
+            lazy_opener: None,
             held_log_files: Mutex::new(HeldLogFiles::default()),
             open_locks: Mutex::default(),
             children_due_at: AtomicU64::new(0),
@@ -627,6 +632,15 @@ impl ForkChain {
         }
     }
 
+    /// Has the forked children wait for their own records from now on, unless we have a slot.
+    pub(super) fn stop_inheriting(&self) {
+        if let Some(opener) = &self.lazy_opener
+            && self.opener == fork::generation()
+        {
+            opener.begin_close();
+        }
+    }
+
     /// Starts a pipeline if the process that opened the client has none, but other processes have
     /// left records. A server that only forks workers is the last one who can deliver them, or warn
     /// that nobody will.
@@ -645,14 +659,14 @@ impl ForkChain {
         }
     }
 
-    /// Writes the lines that dead processes have left to the local outputs, within a short limit. A
-    /// program that crashes at each start would never live long enough for that, and a daemon would
-    /// not be root for long enough to open its other orphans.
-    pub(crate) fn recover_last_lines(&self) {
-        let has_orphans = |settings: &Arc<Settings>| {
-            settings.local.place.is_some() && slots::has_orphans(settings)
-        };
-        if self.process().is_none() && self.settings.each_destination().iter().any(has_orphans) {
+    /// Starts the delivery of what dead processes have left, because this one may never log.
+    ///
+    /// It waits briefly for the local outputs. A program that crashes at each start would never
+    /// live long enough otherwise, and a daemon would not be root for long enough to open its
+    /// other orphans.
+    pub(crate) fn start_recovery(&self) {
+        let mut destinations = self.settings.each_destination().iter();
+        if self.process().is_none() && destinations.any(|it| slots::needs_recovery(it)) {
             let _stay_stored = self.start_now();
         }
         if let Some(flusher) = self.running().and_then(ProcessState::flusher) {
@@ -682,6 +696,7 @@ impl ForkChain {
     /// decide. Returns whether all accepted records were acknowledged or counted as lost.
     pub(crate) fn stop(&self, deadline: Option<Duration>) -> bool {
         self.end_control();
+        self.stop_inheriting();
         let configured = self.settings.client.close_deadline;
         if !deadline.unwrap_or(configured).is_zero() {
             self.start_for_orphans();
@@ -696,7 +711,7 @@ impl ForkChain {
         let mut is_drained = true;
         if let Some(process) = self.process() {
             process.registry().close();
-            let deadline = deadline.unwrap_or_else(|| self.wait_for_local_outputs(process));
+            let deadline = deadline.unwrap_or_else(|| self.flush_for_close(process));
             is_drained = process.stop(deadline);
         }
 
@@ -745,11 +760,19 @@ impl ForkChain {
     }
 
     /// Waits for the local outputs while they make progress, which may take longer than
-    /// `close.deadline`. Returns the time that remains for the rest of the close.
-    fn wait_for_local_outputs(&self, process: &ProcessState) -> Duration {
+    /// `close.deadline`. A forked child also waits for its servers here, because this wait gives up
+    /// early if it has an heir. Returns the time that remains for the rest of the close.
+    fn flush_for_close(&self, process: &ProcessState) -> Duration {
         let deadline = self.settings.client.close_deadline;
         let start = self.clock.moment();
-        let is_flushed = process.flusher().is_none_or(|it| it.flush_local(Occasion::Close));
+        let Some(flusher) = process.flusher() else { return deadline };
+
+        let is_flushed = flusher.flush_local(Occasion::Close);
+        let is_child = self.opener != fork::generation();
+        if is_flushed && is_child && !flusher.request().wait(Occasion::Close, &mut || true) {
+            return Duration::ZERO;
+        }
+
         let rest = deadline.saturating_sub(self.clock.moment().since(start));
         if is_flushed { rest.max(STOP_TIME_MIN.min(deadline)) } else { rest }
     }
@@ -980,6 +1003,10 @@ impl ForkChain {
         })?;
         if self.opener == fork::generation() {
             *self.held_log_files.lock() = HeldLogFiles::default();
+        } else if let Some(opener) = &self.lazy_opener
+            && FileView::current() == self.opener_view
+        {
+            pipeline.set_opener(opener);
         }
 
         let process = ProcessState::new(pipeline, direct.clone());

@@ -18,7 +18,7 @@
 //! its documents when it sends.
 //!
 //! Ring records move to a new instance when the old spool is unwritable, corruption hides which
-//! numbers were used, or the arena's file identity shows that it is a copy. This may duplicate a
+//! numbers were used, or the arena is a copy or from another boot. This may duplicate a
 //! record but never gives two records one number. Rings whose whole spool root is missing are left
 //! alone, since the disk may be unmounted.
 //!
@@ -29,6 +29,7 @@ pub(crate) mod adoption;
 mod crash_report;
 #[cfg(feature = "cli")]
 pub(crate) mod discard;
+pub(crate) mod heir;
 mod order;
 pub(crate) mod orphan;
 #[cfg(feature = "cli")]

@@ -17,6 +17,7 @@ use crate::primitives::plural::counted;
 use crate::primitives::warning::{REBOOT_ERASES, Warning, WarningKind};
 use crate::storage::slots::{FoundSlot, Owner, Owners, Program, Scan, SlotDirs, erased, pointers};
 use crate::storage::{inspect, slots};
+use crate::sys::fs::file;
 use crate::sys::process::fork;
 use crate::sys::process::per_process::PerProcess;
 use crate::sys::signal::signal_handlers;
@@ -48,7 +49,72 @@ pub(crate) fn former_roots(settings: &Settings) -> Vec<PathBuf> {
     if !uses_pointers(settings) {
         return Vec::new();
     }
-    pointers::spool_roots(&settings.service.name, &ring_root(settings))
+
+    let name = &settings.service.name;
+    let ring_root = ring_root(settings);
+    let mut roots = pointers::spool_roots(name, &ring_root);
+    if settings.has_rings_in_state_dir() {
+        // The runs before `state.dir` had their rings in the default directory.
+        roots.extend(pointers::spool_roots(name, &slots::default_root()));
+        roots.push(slots::default_root());
+        // A new container has no pointers, but its volume may have been `spool.dir`'s parent.
+        roots.extend(slots::roots_below(&ring_root, name));
+    }
+    roots
+}
+
+/// Returns a warning if another user's run has left files of this client that we cannot read.
+pub(in crate::pipeline) fn denied_spool(settings: &Settings) -> Option<Warning> {
+    // After `setuid` or a fork, those are the files of this very program, which still runs.
+    let user = file::effective_user();
+    if user == 0 || user != settings.service.opener || fork::generation() > 1 {
+        return None;
+    }
+
+    let name = &settings.client.name;
+    let root = settings.spool.dir.as_ref().or(settings.ring.dir.as_ref())?;
+    let dir = slots::denied_directory(root, Some(name))?;
+    let message = format!(
+        "user {user} may not read {}, so this run does not deliver any records that wait there; to \
+         send them, run `{}` as that directory's owner",
+        dir.display(),
+        advice::drain(Some(root), name)
+    );
+    Some(Warning { kind: WarningKind::Undelivered, count: 0, message })
+}
+
+/// Returns a warning if a closed destination with `settings` leaves orphans that it would have
+/// delivered, had it had the time to read them.
+pub(in crate::pipeline) fn unread_backlog(settings: &Settings) -> Option<Warning> {
+    let scan = Scan::default();
+    let survey = Survey::new(settings, &[], &scan);
+    let is_unread = |slot: &&FoundSlot| {
+        survey.heir(slot).is_some_and(|heir| heir.name == settings.client.name)
+            && !survey.is_left_behind(slot)
+            && !survey.is_served(slot)
+    };
+    let count = || {
+        let orphans = survey.orphans();
+        let mut budget_bytes = COUNTED_BYTES_MAX;
+        count_records(&Vec::from_iter(orphans.iter().filter(is_unread)), &mut budget_bytes)
+    };
+
+    // Unwind safety: nothing is modified, and a corrupt slot must not keep a client from closing.
+    let (count, is_exact) = catch_unwind(AssertUnwindSafe(count)).ok()?;
+    if count == 0 && is_exact {
+        return None;
+    }
+
+    let bound = if is_exact { "" } else { "at least " };
+    let risk = if settings.spool.dir.is_none() { REBOOT_ERASES } else { "" };
+    let slot_dirs = SlotDirs::of(settings);
+    let message = format!(
+        "left {bound}{} of earlier runs in the spool: the time to recover them has run out; to \
+         wait longer, raise close.deadline{risk}; {}",
+        counted(count, "record"),
+        advice::to_deliver(&advice::drain(Some(&slot_dirs.spool), &slot_dirs.name))
+    );
+    Some(Warning { kind: WarningKind::Undelivered, count, message: settings.labelled(&message) })
 }
 
 /// Returns all warnings for a client with `settings`.
@@ -156,6 +222,11 @@ impl<'a> Survey<'a> {
             slots::find_of_service(self.scan, &self.roots, &self.service.name, Owners::Dead);
         let is_unrelated = |(own, other): (&Program, &Program)| own.name() != other.name();
         orphans.retain(|slot| !self.programs(slot).is_some_and(is_unrelated));
+
+        // The callers map their arenas.
+        if !orphans.is_empty() && self.settings.spool.sigbus_guard {
+            signal_handlers::install_guard();
+        }
         orphans
     }
 
@@ -173,10 +244,18 @@ impl<'a> Survey<'a> {
         let mut warnings = Vec::new();
 
         let ours = orphans.iter().filter(|slot| !self.is_of_another_program(slot));
-        let lost = Vec::from_iter(ours.filter(|slot| slot.has_lost_rings()));
+        let lost = Vec::from_iter(ours.clone().filter(|slot| slot.has_lost_rings()));
         if let Some(message) = advice::lost_rings(&lost)
             && is_wanted(WarningKind::Dropped, &lost)
         {
+            warnings.push(Warning { kind: WarningKind::Dropped, count: 0, message });
+        }
+
+        // The default directory has no rings of another boot, so most starts map no arena here.
+        let mut stale = Vec::from_iter(ours.filter(|_| self.settings.ring.dir.is_some()));
+        stale.retain(|slot| slot.has_rings_of_another_boot());
+        if !stale.is_empty() && is_wanted(WarningKind::Dropped, &stale) {
+            let message = advice::rings_of_another_boot(&self.service.name);
             warnings.push(Warning { kind: WarningKind::Dropped, count: 0, message });
         }
 
@@ -239,18 +318,7 @@ impl<'a> Survey<'a> {
 
     /// Returns the warning for the orphans in `backlog`, or `None` if they hold nothing.
     fn describe(&self, backlog: &[&FoundSlot], budget_bytes: &mut u64) -> Option<Warning> {
-        if self.settings.spool.sigbus_guard {
-            signal_handlers::install_guard();
-        }
-
-        let mut count = 0;
-        let mut is_exact = backlog.len() <= COUNTED_SLOTS_MAX;
-        for slot in backlog.iter().take(COUNTED_SLOTS_MAX) {
-            let counted = inspect::spool::count(&slot.spool_dir, slot.instance, budget_bytes);
-            count += counted.records + slot.records_in_arena().unwrap_or(0);
-            is_exact &= counted.is_exact;
-        }
-
+        let (count, is_exact) = count_records(backlog, budget_bytes);
         let has_news = |slot: &&FoundSlot| slot.has_lost_rings() || slot.has_unreported_losses();
         let is_empty = count == 0 && is_exact;
         if is_empty && !backlog.iter().any(has_news) {
@@ -280,7 +348,7 @@ impl<'a> Survey<'a> {
             }
             Some(_) | None => "an earlier run".to_owned(),
         };
-        let is_volatile = count > 0 && slot.spool_dir == slot.ring_dir;
+        let is_volatile = count > 0 && slot.spool_dir == slot.ring_dir && !slot.notes.is_persistent;
         let reboot = if is_volatile { REBOOT_ERASES } else { "" };
 
         let message = format!(
@@ -289,6 +357,18 @@ impl<'a> Survey<'a> {
         );
         Some(Warning { kind: WarningKind::Undelivered, count, message })
     }
+}
+
+/// Counts the records of the orphans in `backlog`. Also returns whether those are all.
+fn count_records(backlog: &[&FoundSlot], budget_bytes: &mut u64) -> (u64, bool) {
+    let mut count = 0;
+    let mut is_exact = backlog.len() <= COUNTED_SLOTS_MAX;
+    for slot in backlog.iter().take(COUNTED_SLOTS_MAX) {
+        let counted = inspect::spool::count(&slot.spool_dir, slot.instance, budget_bytes);
+        count += counted.records + slot.records_in_arena().unwrap_or(0);
+        is_exact &= counted.is_exact;
+    }
+    (count, is_exact)
 }
 
 /// Returns false for a client that has only local outputs. It starts faster without `/var/tmp`.

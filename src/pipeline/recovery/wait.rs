@@ -2,12 +2,16 @@
 
 use std::time::Duration;
 
+use crate::pipeline::recovery::heir;
 use crate::pipeline::shared::adoption_state::Phase;
 use crate::pipeline::shared::context::DestinationContext;
 
 /// Closing or exiting stops waiting for the delivery of orphaned spools after this long without
 /// progress.
 const STALL_TIMEOUT: Duration = Duration::from_secs(1);
+/// That time while none of their records has reached the sender yet. A process that is short of
+/// CPU time can take long to read them.
+const READING_TIMEOUT: Duration = Duration::from_secs(30);
 /// The opening does not wait for the index of a larger backlog.
 const EXAMINED_BYTES_MAX: u64 = 1 << 20;
 const POLL_INTERVAL: Duration = Duration::from_millis(1);
@@ -34,18 +38,39 @@ pub(in crate::pipeline) fn for_orphans(
 
         let stats = counters.sender().clone();
         let now = clock.moment();
-        let progress = (stats.adopted_delivered, stats.adopted_dropped, stats.adopted_slots);
+        let progress = (
+            stats.adopted_delivered,
+            stats.adopted_dropped,
+            stats.adopted_slots,
+            stats.stored == 0,
+        );
         if last != Some(progress) {
             last = Some(progress);
             moved_at = now;
         }
 
-        let is_stalled = now.since(moved_at) >= STALL_TIMEOUT;
-        if now.since(start) >= deadline || is_stalled || !go_on() {
+        let is_reading = stats.stored == 0 && is_reading(shared);
+        let timeout = if is_reading { READING_TIMEOUT } else { STALL_TIMEOUT };
+        if now.since(moved_at) >= timeout {
+            // Children have relied on this wait, so their records get the time of our own.
+            if !heir::has_inherited(&shared.settings) {
+                return false;
+            }
+            moved_at = now;
+        }
+
+        if now.since(start) >= deadline || !go_on() {
             return false;
         }
         std::thread::sleep(POLL_INTERVAL);
     }
+}
+
+/// Returns whether orphans are still being listed, recovered or indexed.
+fn is_reading(shared: &DestinationContext) -> bool {
+    let adoption = &shared.mailbox.adoption;
+    let is_opening = adoption.phase() == Phase::Scanning || adoption.is_scan_pending();
+    (is_opening && !adoption.parking().wants_slot) || adoption.has_unexamined()
 }
 
 /// Returns whether a destination with running threads has found and delivered all orphans.

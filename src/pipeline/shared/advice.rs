@@ -66,11 +66,21 @@ pub(crate) fn lost_rings_sent_to(lost: &[&FoundSlot], to: Option<&Destination>) 
     if lost.iter().any(|slot| slot.has_lost_spool()) {
         return Some(format!(
             "the spool of {runs} of {service} is gone, as after a reboot, so any waiting \
-             records are lost; to keep them next time, set spool.dir and spool.sync; {check}"
+             records are lost; to keep them next time, set spool.dir and spool.sync, or in a \
+             container state.dir; {check}"
         ));
     }
     Some(format!(
         "the shared memory of {runs} of {service} is gone, as after a reboot, so records that were \
-         not in the spool yet are lost; {check}"
+         not in the spool yet are lost; in a container, state.dir prevents that; {check}"
     ))
+}
+
+/// Describes the orphans of `service` whose rings were written during another boot.
+pub(crate) fn rings_of_another_boot(service: &str) -> String {
+    format!(
+        "an earlier run of {service} left its rings before a reboot, or on another node; they are \
+         recovered, but after a power failure its last records can be missing or repeated, so \
+         `logdrive verify` reports that run as UNKNOWN"
+    )
 }

@@ -15,6 +15,7 @@ pub(crate) mod mailbox;
 pub(crate) mod notifier;
 pub(super) mod own_end;
 pub(crate) mod prepare;
+pub(super) mod ring_budget;
 pub(crate) mod space;
 pub(crate) mod spool_handle;
 pub(crate) mod supervise;

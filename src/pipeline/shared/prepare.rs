@@ -6,8 +6,9 @@
 //!   programs. A program that touches a mapping there when it is full gets SIGBUS.
 //! * tmpfs also counts against the container's memory limit.
 //!
-//! Default sizes therefore depend on the number of slots. Each process creates its slot before it
-//! counts, so the n-th process sees at least n slots, even if they start concurrently.
+//! Sparse arenas therefore share a budget (`ring_budget`). The size of a preallocated one depends
+//! on the number of slots. Each process creates its slot before it counts, so the n-th process sees
+//! at least n slots, even if they start concurrently.
 //!
 //! Invariant: a client's arena and spool never exceed the limits computed here.
 //!
@@ -23,6 +24,7 @@ use crate::outputs::session::Routing;
 use crate::outputs::transport::host;
 use crate::pipeline::shared::topic_metadata::TopicMetadata;
 use crate::primitives::ids::StreamId;
+use crate::ring::arena::budget::{Budget, Measurement};
 use crate::ring::{Arena, DestinationInfo};
 use crate::storage::slots::{Slot, SlotDirs};
 use crate::storage::{slots, spool};
@@ -38,8 +40,12 @@ const KIB: u64 = 1 << 10;
 pub(crate) const ARENA_BYTES_MAX: u64 = 16 * MIB;
 /// The largest default size of a sparse arena, which is allocated on demand.
 const SPARSE_ARENA_BYTES_MAX: u64 = 64 * MIB;
+/// The largest default size of an arena in `state.dir`: what a default container allows in memory.
+const VOLUME_ARENA_BYTES_MAX: u64 = 24 * MIB;
 /// The smallest useful arena.
 const ARENA_BYTES_MIN: u64 = MIB;
+/// The size to which a sparse arena can grow even if others have used up the rings' budget.
+const GUARANTEED_ARENA_BYTES: u64 = 512 * KIB;
 /// The largest default quota of a spool on tmpfs.
 const SPOOL_BYTES_MAX: u64 = 64 * MIB;
 /// The smallest default segment size. It holds a typical batch of incompressible records.
@@ -111,7 +117,6 @@ pub(crate) fn make_arena(
     // The arena must hold two records of the maximum size, as validation requires of an explicit
     // size.
     let least = (2 * settings.ring.record_bytes_max).next_multiple_of(MIB);
-    let automatic = share.map_or(Some(ARENA_BYTES_MAX), |share| share.arena_bytes());
     let create = |bytes: u64, is_sparse| {
         let options = ring_options(settings, bytes.max(least));
         let header = (&destination_infos[..], recorder_bytes(settings));
@@ -121,15 +126,18 @@ pub(crate) fn make_arena(
     };
 
     // Only tmpfs allocates through a mapping reliably, and only there does a file cost memory.
-    let may_be_sparse = share.is_some() && settings.ring.bytes_max.is_none();
-    if may_be_sparse
-        && let Some(bytes) = automatic
-        && let Some(made) = create(bytes, true)
+    if let Some(share) = share.filter(|it| it.has_room() && settings.ring.bytes_max.is_none())
+        && let Some(made) = create(share.sparse_arena_bytes(), true)
     {
+        made.0.allocator().set_budget(share.ring_budget(dir, &made.0));
         return Ok(made);
     }
 
-    let whole = settings.ring.bytes_max.or(automatic.map(|bytes| bytes.min(ARENA_BYTES_MAX)));
+    let whole = settings.ring.bytes_max.or_else(|| match share {
+        Some(share) => share.has_room().then(|| share.fixed_arena_bytes().min(ARENA_BYTES_MAX)),
+        None if settings.has_rings_in_state_dir() => Some(volume_arena_bytes(dir)),
+        None => Some(ARENA_BYTES_MAX),
+    });
     if let Some(bytes) = whole
         && let Some(made) = create(bytes, false)
     {
@@ -145,6 +153,15 @@ pub(crate) fn make_arena(
         Mapping::anonymous,
     );
     Ok((arena?, options))
+}
+
+/// Returns the default size of an arena in the slot directory `dir` on a volume. Thirty of them fit
+/// the quarter of its free space that the spools leave.
+fn volume_arena_bytes(dir: &Path) -> u64 {
+    let system = FileSystem::of(dir).ok().filter(|system| system.total_bytes > 0);
+    let free_bytes = system.map_or(u64::MAX, |system| system.free_bytes);
+    let slots = slots::arenas_beside(dir).len().max(1) as u64;
+    (free_bytes / 16 / slots).clamp(ARENA_BYTES_MIN, VOLUME_ARENA_BYTES_MAX)
 }
 
 /// Creates an arena in a new file at `path`. A failure leaves no file.
@@ -167,6 +184,7 @@ pub(crate) fn create_arena(
         mapping
     };
     let arena = Arena::create_for(destination_infos, recorder_bytes, options, map)
+        .inspect(Arena::store_boot)
         .and_then(|arena| prepare(&arena).map(|()| arena));
 
     if arena.is_err() && is_created {
@@ -174,17 +192,6 @@ pub(crate) fn create_arena(
         let _removed = fs::remove_file(path);
     }
     arena
-}
-
-/// Returns whether the arena at `path` must not allocate more memory. That is the case if many
-/// processes share its tmpfs, and the free space has fallen below the amount that logdrive leaves
-/// for other programs.
-pub(crate) fn must_stop_growing(path: &Path) -> bool {
-    let dir = path.parent().unwrap_or(path);
-    let Ok(system) = FileSystem::of(dir) else { return false };
-    let share = TmpfsBudget::in_place(&system, None, 1);
-    // Counting slots lists directories, so it comes last.
-    share.free_bytes < share.others_bytes() && slots::count_beside(dir) > GUARANTEED_ARENAS
 }
 
 /// Creates an empty table of the topics' partition counts and batch size limits. The table also
@@ -258,7 +265,7 @@ pub(crate) fn nominal_quota_bytes(root: &Path, settings: &Settings) -> u64 {
     let automatic = || match FileSystem::of(root) {
         Ok(system) if system.is_tmpfs() => {
             let destinations = settings.destination_count() as u64;
-            TmpfsBudget::in_place(&system, memory::limit_bytes(), 1)
+            TmpfsBudget::in_place(&system, memory::limit_bytes(), &[])
                 .divided(destinations)
                 .spool_bytes()
         }
@@ -321,6 +328,10 @@ pub(crate) struct TmpfsBudget {
     /// The number of slots that share the tmpfs, including ours. The slots of all applications in
     /// the same `ring.dir` or `spool.dir` count.
     slots: u64,
+    /// What their sparse arenas have allocated.
+    ring_bytes: u64,
+    /// What those arenas lack to their guaranteed size.
+    promised_bytes: u64,
 }
 
 impl TmpfsBudget {
@@ -328,16 +339,22 @@ impl TmpfsBudget {
     /// unknown file system.
     pub(crate) fn of(dir: &Path) -> Option<Self> {
         let system = FileSystem::of(dir).ok().filter(FileSystem::is_tmpfs)?;
-        Some(Self::in_place(&system, memory::limit_bytes(), slots::count_beside(dir)))
+        Some(Self::in_place(&system, memory::limit_bytes(), &slots::arenas_beside(dir)))
     }
 
-    fn in_place(system: &FileSystem, limit_bytes: Option<u64>, slots: u64) -> Self {
+    /// `arenas` has the allocated bytes of each slot's arena.
+    pub(super) fn in_place(system: &FileSystem, limit_bytes: Option<u64>, arenas: &[u64]) -> Self {
         let is_limited = system.total_bytes > 0;
         Self {
             total_bytes: if is_limited { system.total_bytes } else { u64::MAX },
             free_bytes: if is_limited { system.free_bytes } else { u64::MAX },
             limit_bytes: limit_bytes.unwrap_or(u64::MAX),
-            slots: slots.max(1),
+            slots: arenas.len().max(1) as u64,
+            ring_bytes: arenas.iter().sum(),
+            promised_bytes: arenas
+                .iter()
+                .map(|it| GUARANTEED_ARENA_BYTES.saturating_sub(*it))
+                .sum(),
         }
     }
 
@@ -364,12 +381,63 @@ impl TmpfsBudget {
         }
     }
 
-    /// Returns the default arena size, or `None` if there is no room for another process's arena.
-    pub(crate) fn arena_bytes(&self) -> Option<u64> {
+    /// Returns whether the free space has fallen to what is left for other programs.
+    pub(super) fn is_short(&self) -> bool {
+        self.free_bytes <= self.others_bytes()
+    }
+
+    /// Returns whether an arena may be created or grow at all.
+    pub(super) fn has_room(&self) -> bool {
+        !(self.is_crowded() && self.is_short())
+    }
+
+    /// Returns the default size of an arena that cannot share the rings' budget.
+    fn fixed_arena_bytes(&self) -> u64 {
         let own = self.common_bytes() / 8 / self.slots;
-        let bytes = SPARSE_ARENA_BYTES_MAX.min(own).min(self.free_bytes / 4).max(ARENA_BYTES_MIN);
-        let is_crowded = self.is_crowded() && self.free_bytes <= self.others_bytes();
-        (!is_crowded).then_some(bytes)
+        SPARSE_ARENA_BYTES_MAX.min(own).min(self.free_bytes / 4).max(ARENA_BYTES_MIN)
+    }
+
+    /// Returns the size to which a sparse arena can grow if no other needs the budget.
+    fn sparse_arena_bytes(&self) -> u64 {
+        // A tmpfs without a size does not report its use, by which the budget is enforced.
+        if self.total_bytes == u64::MAX {
+            return self.fixed_arena_bytes();
+        }
+        (self.common_bytes() - self.spool_bytes()).clamp(ARENA_BYTES_MIN, SPARSE_ARENA_BYTES_MAX)
+    }
+
+    /// Returns how many bytes the sparse arenas of all processes may take together.
+    fn all_rings_bytes(&self) -> u64 {
+        // If other files have filled the tmpfs, the spools still need half of what we may use.
+        let unclaimed_bytes = self.free_bytes.saturating_add(self.ring_bytes);
+        let half = unclaimed_bytes.saturating_sub(self.others_bytes()) / 2;
+        (self.common_bytes() - self.spool_bytes()).min(half.max(unclaimed_bytes / 4))
+    }
+
+    /// Returns whether the rings' budget is running out while several processes share it.
+    pub(super) fn is_contended(&self) -> bool {
+        self.slots > 1 && self.ring_bytes > self.all_rings_bytes() / 2
+    }
+
+    pub(super) fn measurement(&self) -> Measurement {
+        let budget_bytes = self.all_rings_bytes();
+        let is_ample = budget_bytes / self.slots >= SPARSE_ARENA_BYTES_MAX;
+        if is_ample || self.total_bytes == u64::MAX {
+            return Measurement { free_bytes: self.free_bytes, free_bytes_min: 0 };
+        }
+
+        // Dozens of idle workers must not reserve the whole budget.
+        let usable_bytes = budget_bytes - self.promised_bytes.min(budget_bytes / 4);
+        let free_bytes_min = self.free_bytes + self.ring_bytes - usable_bytes;
+        Measurement { free_bytes: self.free_bytes, free_bytes_min }
+    }
+
+    /// Returns the budget for the sparse `arena` in the slot directory `dir`.
+    pub(super) fn ring_budget(&self, dir: &Path, arena: &Arena) -> Budget {
+        // Unlike the slot, the root directory stays within reach after `setuid`.
+        let root = slots::root_above(dir).unwrap_or(dir);
+        let guaranteed_bytes = GUARANTEED_ARENA_BYTES.max(2 * arena.record_bytes_max() as u64);
+        Budget::new(root, guaranteed_bytes, self.measurement())
     }
 
     fn is_crowded(&self) -> bool {
@@ -404,13 +472,20 @@ mod tests {
     fn taken(share: TmpfsBudget, processes: u64) -> u64 {
         let one = |slots| {
             let share = TmpfsBudget { slots, ..share };
-            share.arena_bytes().unwrap() / 64 * 67 + 2 * share.segment_bytes(4 * MIB)
+            share.fixed_arena_bytes() / 64 * 67 + 2 * share.segment_bytes(4 * MIB)
         };
         (1..=processes).map(one).sum()
     }
 
     fn share(total_bytes: u64, limit_bytes: u64) -> TmpfsBudget {
-        TmpfsBudget { total_bytes, free_bytes: total_bytes, limit_bytes, slots: 1 }
+        TmpfsBudget {
+            total_bytes,
+            free_bytes: total_bytes,
+            limit_bytes,
+            slots: 1,
+            ring_bytes: 0,
+            promised_bytes: 0,
+        }
     }
 
     #[test]
@@ -446,17 +521,31 @@ mod tests {
     fn sixteen_processes_leave_a_quarter_of_a_containers_shared_memory() {
         let container = share(64 * MIB, u64::MAX);
         assert!(taken(container, 16) <= 48 * MIB, "{}", taken(container, 16));
-        assert!(container.arena_bytes().unwrap() + container.spool_bytes() <= 48 * MIB);
+        assert_eq!((container.all_rings_bytes(), container.spool_bytes()), (24 * MIB, 24 * MIB));
         let late = TmpfsBudget { slots: 17, free_bytes: 16 * MIB, ..container };
-        assert_eq!(late.arena_bytes(), None);
+        assert!(!late.has_room());
         assert!(late.headroom().is_strict);
+    }
+
+    #[test]
+    fn the_rings_stop_at_the_same_free_space_whichever_of_them_have_grown() {
+        let level = |foreign: u64, arenas: &[u64]| {
+            let free_bytes = (64 - foreign - arenas.iter().sum::<u64>()) * MIB;
+            let system =
+                FileSystem { kind: FileSystemKind::Tmpfs, free_bytes, total_bytes: 64 * MIB };
+            let arenas = Vec::from_iter(arenas.iter().map(|it| it * MIB));
+            TmpfsBudget::in_place(&system, None, &arenas).measurement().free_bytes_min / MIB
+        };
+        assert_eq!([level(0, &[1, 1]), level(0, &[20, 1]), level(0, &[15, 15])], [40; 3]);
+        assert_eq!(level(0, &[0; 8]), 44, "each new process is guaranteed some");
+        assert_eq!(level(24, &[1]), 28, "the spool gets half of what other files leave");
     }
 
     #[test]
     fn rings_and_spool_stay_below_an_eighth_of_the_memory_limit() {
         for limit in [128 * MIB, 256 * MIB, 1024 * MIB] {
             let share = share(64 << 30, limit);
-            let sum = share.arena_bytes().unwrap() + share.spool_bytes();
+            let sum = share.all_rings_bytes() + share.spool_bytes();
             assert!(sum <= limit / 8, "{sum} of {limit}");
             assert!(taken(share, 4) <= limit / 8, "{} of {limit}", taken(share, 4));
         }
@@ -466,10 +555,10 @@ mod tests {
     fn with_ample_room_or_no_limit_sizes_are_the_usual_ones() {
         // A tmpfs without a size limit reports a size of 0.
         let unlimited = FileSystem { kind: FileSystemKind::Tmpfs, free_bytes: 0, total_bytes: 0 };
-        for share in [share(8 << 30, u64::MAX), TmpfsBudget::in_place(&unlimited, None, 1)] {
-            assert_eq!(share.arena_bytes(), Some(SPARSE_ARENA_BYTES_MAX));
+        for share in [share(8 << 30, u64::MAX), TmpfsBudget::in_place(&unlimited, None, &[])] {
+            assert_eq!(share.sparse_arena_bytes(), SPARSE_ARENA_BYTES_MAX);
             let share = TmpfsBudget { slots: 32, ..share };
-            assert!(share.arena_bytes() >= Some(ARENA_BYTES_MAX));
+            assert_eq!(share.measurement().free_bytes_min, 0, "no call checks the budget");
             assert_eq!(share.segment_bytes(4 * MIB), 4 * MIB);
             assert_eq!(share.spool_bytes(), SPOOL_BYTES_MAX);
         }

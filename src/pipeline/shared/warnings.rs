@@ -42,11 +42,38 @@ struct State {
     /// One monitor per destination.
     monitors: Vec<Monitor>,
     pending: VecDeque<Warning>,
+    /// The pending warnings of outages, each with the index of its destination.
+    outages: Vec<(usize, Warning)>,
     is_dispatching: bool,
     dispatcher: Option<u64>,
     /// The handle of the `logdrive-warn` thread. It is not dropped implicitly, because a forked
     /// child must not detach its parent's thread.
     thread: ManuallyDrop<Option<thread::Thread<()>>>,
+}
+
+impl State {
+    /// Replaces the pending warnings of an outage that is over with one that says so. A binding
+    /// that polls in its log calls may take them hours later.
+    fn retract_ended_outages(&mut self, of: &DestinationContext, health: &Health) {
+        let Self { pending, outages, .. } = self;
+        outages.retain(|(_, warning)| pending.contains(warning));
+
+        let is_delayed = health.problems.iter().any(|problem| problem.delay.is_some());
+        if is_delayed && health.stats.sender.stored > 0 {
+            return;
+        }
+
+        let count = pending.len();
+        for (_, ended) in outages.extract_if(.., |(index, _)| *index == of.destination) {
+            pending.retain(|warning| *warning != ended);
+        }
+        if pending.len() < count {
+            let message = of.settings.labelled("an outage has delayed delivery, and is over");
+            let notice = Warning { kind: WarningKind::Resumed, count: 0, message };
+            pending.retain(|earlier| *earlier != notice);
+            pending.push_back(notice);
+        }
+    }
 }
 
 impl Warnings {
@@ -61,6 +88,7 @@ impl Warnings {
             sink: settings.warning_sink.clone(),
             monitors,
             pending: messages.map(|message| Warning { kind, count: 0, message }).collect(),
+            outages: Vec::new(),
             is_dispatching: false,
             dispatcher: None,
             thread: ManuallyDrop::new(None),
@@ -121,11 +149,17 @@ impl Warnings {
         let is_periodic = check == Check::Periodic;
         let mut state = self.state.lock();
 
+        state.retract_ended_outages(of, health);
+
         let has_room = state.pending.len() < PENDING_MAX || !is_periodic;
         if self.is_enabled && has_room {
             let found = state.monitors[of.destination].check(health, of.clock.moment(), check);
             for warning in found {
-                state.pending.push_back(with_context(warning, of));
+                let warning = with_context(warning, of);
+                if warning.kind == WarningKind::Outage {
+                    state.outages.push((of.destination, warning.clone()));
+                }
+                state.pending.push_back(warning);
             }
         }
 

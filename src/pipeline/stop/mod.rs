@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use crate::pipeline::batcher::Batcher;
 use crate::pipeline::branch::Branch;
-use crate::pipeline::recovery::wait;
+use crate::pipeline::recovery::{survey, wait};
 use crate::pipeline::sender::Sender;
 use crate::pipeline::shared::own_end;
 use crate::pipeline::shared::spool_handle::SpoolHandle;
@@ -45,6 +45,8 @@ struct StoppingDestination {
 struct Joined {
     telemetry: Telemetry,
     is_resolved: bool,
+    /// Whether recovery had not finished.
+    has_orphans: bool,
     /// `None` if a thread hangs.
     stopped: Option<Stopped>,
 }
@@ -140,7 +142,9 @@ impl Stopping {
         for destination in self.destinations {
             let telemetry = destination.telemetry.clone();
             let is_resolved = destination.is_resolved;
-            joined.push(Joined { telemetry, is_resolved, stopped: destination.join(rest) });
+            let has_orphans = destination.runs() && !wait::are_orphans_delivered(&telemetry.shared);
+            let stopped = destination.join(rest);
+            joined.push(Joined { telemetry, is_resolved, has_orphans, stopped });
         }
 
         // A thread that hangs may still use the arena.
@@ -149,13 +153,16 @@ impl Stopping {
         }
 
         let mut is_complete = true;
-        for Joined { telemetry, is_resolved, stopped } in joined {
+        for Joined { telemetry, is_resolved, has_orphans, stopped } in joined {
             let is_drained = match stopped {
                 Some(stopped) => stopped.close(&telemetry),
                 None => false,
             };
             let is_resolved = is_resolved && is_drained;
             telemetry.shared.flush_tracker.close(is_resolved);
+            if has_orphans {
+                warn_of_unread_orphans(&telemetry);
+            }
             telemetry.warn(Check::Final { has_backlog: true });
             is_complete &= is_resolved;
         }
@@ -278,11 +285,23 @@ impl StoppingDestination {
 
         let has_untold = ends::note_untold(shared, end.as_ref(), &mut own.slot);
         let has_records = runs && (own.writer.is_none() || !own.reader.is_drained());
+        if has_records {
+            own.slot.set_heir(self.telemetry.heir());
+        }
+
         let must_stay = has_untold || shared.mailbox.losses().journal.has_unreported();
         if let Some(marker_writer) = marker_writer {
             marker_writer.on_close(&mut own.slot, must_stay, has_records);
         }
         Some(Stopped { own, must_stay, publisher })
+    }
+}
+
+/// The usual warning of a backlog covers only the records that have reached the sender.
+fn warn_of_unread_orphans(telemetry: &Telemetry) {
+    let settings = telemetry.settings();
+    if settings.client.warnings && telemetry.read().sender.stored == 0 {
+        telemetry.warnings.extend(Vec::from_iter(survey::unread_backlog(settings)));
     }
 }
 

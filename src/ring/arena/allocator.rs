@@ -7,7 +7,10 @@
 use std::io;
 use std::sync::atomic::{AtomicU32, Ordering};
 
+use once_cell::race::OnceBox;
+
 use crate::primitives::ids::RingId;
+use crate::ring::arena::budget::Budget;
 use crate::ring::layout::{self, Description};
 use crate::ring::pool::ChunkPool;
 use crate::ring::position::SingleWriterAtomic;
@@ -27,6 +30,8 @@ const EXTRA_CHUNKS: u32 = 3;
 /// The maximum number of free chunks whose memory is returned to the operating system at a time.
 /// This limits the resulting pause of the batcher to about 1 ms.
 const RETURNED_CHUNKS_MAX: u32 = 128;
+/// A growing arena checks the shared budget after this many chunks, and can exceed it by as many.
+const UNCHECKED_CHUNKS_MAX: u32 = 8;
 
 /// A table in the arena that is allocated incrementally from its start: the ring directory or the
 /// call-site descriptors.
@@ -52,13 +57,14 @@ pub(crate) struct Allocator<'a> {
     pub(super) memory: &'a Memory,
     pub(super) description: &'a Description,
     pub(super) pool: &'a ChunkPool,
+    pub(super) budget: &'a OnceBox<Budget>,
     /// The number of rings that are not free.
     pub(super) rings_held: &'a AtomicU32,
     /// The percentage of chunks that is reserved for severity WARN and above.
     pub(super) reserve_percent: u32,
 }
 
-impl Allocator<'_> {
+impl<'a> Allocator<'a> {
     /// Allocates the initial memory of an arena whose file is sparse. This covers the header, the
     /// topic names, the first page of the ring and descriptor tables, the state of each
     /// destination, and enough chunks for one thread to log.
@@ -175,7 +181,49 @@ impl Allocator<'_> {
 
     /// Backs `chunk` with memory. Returns `false` if tmpfs has no room.
     pub(super) fn allocate_chunk(&self, chunk: u32) -> bool {
-        self.memory.allocate(self.description.chunk_at(chunk), layout::CHUNK_BYTES).is_ok()
+        if self.memory.allocate(self.description.chunk_at(chunk), layout::CHUNK_BYTES).is_err() {
+            return false;
+        }
+
+        // Other processes may be growing too. The checks begin below the guaranteed size, so that
+        // the reserve for WARN lies within it.
+        if let Some(budget) = self.budget()
+            && self.pool.has_backed(chunks_in(budget.guaranteed_bytes) / 2)
+            && self.pool.cold().is_multiple_of(UNCHECKED_CHUNKS_MAX)
+            && let Some(room_bytes) = budget.measure_room()
+        {
+            self.limit_growth(room_bytes);
+        }
+        true
+    }
+
+    pub(crate) fn budget(&self) -> Option<&'a Budget> {
+        self.budget.get()
+    }
+
+    /// Subjects the arena to `budget`, or gives the one that it has the same measurement.
+    pub(crate) fn set_budget(&self, budget: Budget) {
+        let measurement = budget.measurement();
+        let budget = self.budget.get_or_init(|| Box::new(budget));
+        budget.update(measurement);
+        self.limit_growth(budget.room_at(measurement.free_bytes));
+    }
+
+    /// Returns whether the arena has more than half of the memory that it could have now.
+    pub(crate) fn holds_more_than_is_left(&self) -> bool {
+        self.pool.has_backed(self.pool.count() / 2)
+    }
+
+    /// Lets the arena grow by `room_bytes`, or to its guaranteed size. That also resumes growth
+    /// after a failed allocation.
+    pub(crate) fn limit_growth(&self, room_bytes: u64) {
+        let guaranteed_bytes = self.budget().map_or(0, |budget| budget.guaranteed_bytes);
+        self.pool.limit_growth(chunks_in(room_bytes), chunks_in(guaranteed_bytes));
+    }
+
+    /// Returns whether the shared budget has room for `bytes`.
+    pub(in crate::ring) fn has_budget_for(&self, bytes: usize) -> bool {
+        self.budget().and_then(Budget::measure_room).is_none_or(|room| room >= bytes as u64)
     }
 
     /// Allocates memory for free chunks until `chunks` of them are ready for log calls, or until no
@@ -205,11 +253,22 @@ impl Allocator<'_> {
         }
     }
 
+    /// Like [`Allocator::cool_down`], but all at once, because another process needs the memory.
+    pub(crate) fn return_surplus(&self, chunks: u32) {
+        for _ in 0..self.pool.warm().div_ceil(RETURNED_CHUNKS_MAX) {
+            self.cool_down(chunks);
+        }
+    }
+
     /// Forbids or allows further allocation. Allowing it also resumes growth after a failed
     /// allocation.
     pub(crate) fn allow_growth(&self, is_allowed: bool) {
         self.pool.set_exhausted(!is_allowed);
     }
+}
+
+fn chunks_in(bytes: u64) -> u32 {
+    u32::try_from(bytes / layout::CHUNK_BYTES as u64).unwrap_or(u32::MAX)
 }
 
 #[cfg(all(test, not(loom), not(miri), not(logdrive_posix), target_os = "linux"))]

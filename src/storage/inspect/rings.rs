@@ -35,6 +35,12 @@ impl DeadRings {
     }
 }
 
+/// Returns whether the arena at `path` is known to be from another boot.
+pub(crate) fn is_of_another_boot(path: &Path) -> bool {
+    let arena = Mapping::open_of_any_user(path).ok().and_then(|it| Arena::open(it, &OPTIONS).ok());
+    arena.is_some_and(|arena| arena.is_of_another_boot())
+}
+
 /// Returns the number of records that recovery would take from the rings and the flight recorder in
 /// the arena at `path`, for the slot of `instance`. Returns `None` if the arena is unreadable.
 ///

@@ -4,7 +4,7 @@
 //!
 //! The ring root is `ring.dir`, by default `/dev/shm/logdrive-UID`. If another user namespace owns
 //! that directory, the outer UID is appended. The spool root is `spool.dir`, by default the ring
-//! root. An instance is 32 hex digits.
+//! root. `state.dir` is both. An instance is 32 hex digits.
 //!
 //! | Name | Content |
 //! |---|---|

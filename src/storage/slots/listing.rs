@@ -52,7 +52,6 @@ impl Listing {
 
 /// Returns a directory that this user may not list, and that may hide slots under `root`: of the
 /// application `name`, or else of any.
-#[cfg(feature = "cli")]
 pub(crate) fn denied_directory(root: &Path, name: Option<&str>) -> Option<PathBuf> {
     let mut dirs = vec![root.to_owned()];
     // Only the root user can list `lost+found`, which is no application's name.

@@ -56,18 +56,17 @@ pub(crate) use inventory::repair::{make_slots_of_lost_rings, remove_unfinished};
 #[cfg(test)]
 pub(crate) use inventory::tests::assumed as assumed_inventory;
 pub(crate) use inventory::{Inventory, Scan};
-#[cfg(feature = "cli")]
 pub(crate) use listing::denied_directory;
 pub(crate) use location::Location;
 pub(crate) use loss_files::FIRST_REPORTED_SUBJECT;
 pub(crate) use program::Program;
 pub(crate) use roots::{
-    check_chosen, check_usable, count_beside, default_root, ring_dir_of, root_above,
+    arenas_beside, check_chosen, check_usable, default_root, ring_dir_of, root_above, roots_below,
     with_usable_spool_dir,
 };
 pub(crate) use scan_throttle::{ScanThrottle, claim_warning};
 pub(crate) use slot::{Slot, is_made};
-pub(crate) use slot_dirs::{SlotDirs, has_orphans, may_create_rings};
+pub(crate) use slot_dirs::{SlotDirs, has_orphans, may_create_rings, needs_recovery};
 pub(crate) use sources::{SourcesDir, keep_positions};
 #[cfg(feature = "cli")]
 pub(crate) use stats_file::{ENDED_DIR, ENDED_MAX};

@@ -10,6 +10,8 @@
 //! | `erased` | The slot was restored from its backlog marker, or its `slot` file was empty. |
 //! | `discarded` | It has only a discarded backlog's loss reports, which any destination takes. |
 //! | `rings` | The client has not closed, and recovery has not read the arena. |
+//! | `persistent` | The slot is in `state.dir`, so it needs no backlog marker. |
+//! | `heir OWNER` | The process has left its records to this ancestor, whose exit waits for them. |
 //! | `pending START END` | Covers the spooled records neither delivered nor reported as lost. |
 //! | `settings QUERY` | How the writer encoded its records. |
 //! | `program CHECKSUM NAME` | The program of a client without a `name`. |
@@ -40,6 +42,8 @@ const ADOPTED: &str = "adopted";
 const DISCARDED: &str = "discarded";
 const ERASED: &str = "erased";
 const OPEN_RINGS: &str = "rings";
+const PERSISTENT: &str = "persistent";
+const HEIR_PREFIX: &str = "heir ";
 const PENDING_PREFIX: &str = "pending ";
 const SETTINGS_PREFIX: &str = "settings ";
 const PROGRAM_PREFIX: &str = "program ";
@@ -64,6 +68,10 @@ pub(crate) struct Notes {
     /// Whether the rings may hold records that the spool lacks. That ends when the client closes,
     /// or when recovery has read them.
     pub(super) has_open_rings: bool,
+    /// Whether the rings and the spool are both in `state.dir`.
+    pub(crate) is_persistent: bool,
+    /// The token of the ancestor to which the process has left its records.
+    pub(super) heir: Option<String>,
     /// Covers the spooled records that were neither delivered nor reported as lost.
     pub(super) pending: Range<u64>,
     /// The settings with which that process encoded its records (see `config::writer_settings`).
@@ -114,6 +122,8 @@ impl Notes {
             is_erased: has(ERASED) || is_blank,
             is_discarded: has(DISCARDED),
             has_open_rings: has(OPEN_RINGS) || is_unclosed,
+            is_persistent: has(PERSISTENT),
+            heir: values(HEIR_PREFIX).next().map(str::to_owned),
             pending: values(PENDING_PREFIX).find_map(parse_range).unwrap_or(0..0),
             program: values(PROGRAM_PREFIX).find_map(Program::parse),
             beside: values(BESIDE_PREFIX).filter_map(Destination::parse).collect(),
@@ -126,6 +136,12 @@ impl Notes {
     /// Returns whether the client's output needs worker numbers.
     pub(super) fn has_worker(&self) -> bool {
         self.settings.as_deref().and_then(writer_settings::worker).is_some()
+    }
+
+    /// Returns how many record numbers `instance` has used, if its exact end is noted.
+    pub(super) fn records_of(&self, instance: InstanceId) -> Option<u64> {
+        let is_exact = |end: &&End| end.instance == instance && end.kind == EndKind::Exact;
+        self.ends.iter().find(is_exact).map(|end| end.records)
     }
 
     /// Returns whether the run `instance` has closed and lost nothing, so that its slot has stayed
@@ -185,6 +201,12 @@ impl fmt::Display for Notes {
         }
         if self.has_open_rings {
             writeln!(f, "{OPEN_RINGS}")?;
+        }
+        if self.is_persistent {
+            writeln!(f, "{PERSISTENT}")?;
+        }
+        if let Some(heir) = &self.heir {
+            writeln!(f, "{HEIR_PREFIX}{heir}")?;
         }
         if self.pending.end > 0 {
             writeln!(f, "{PENDING_PREFIX}{} {}", self.pending.start, self.pending.end)?;

@@ -33,7 +33,7 @@ pub(crate) fn own_dir() -> PathBuf {
     Path::new(PARENT).join(format!("logdrive-{}", file::effective_user()))
 }
 
-/// The directories of a client that has a `spool.dir`.
+/// The directories of a client that has a `spool.dir`. With `state.dir`, both are the same.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Pointer {
     /// The client's `name`.
@@ -140,9 +140,8 @@ pub(crate) struct PointerWriter {
 }
 
 impl PointerWriter {
-    /// Returns `None` if the spool is beside the rings, where tools look anyway.
-    pub(super) fn new(pointer: Pointer, is_durable: bool) -> Option<Self> {
-        (pointer.ring != pointer.spool).then_some(Self { pointer, is_durable, written_at: None })
+    pub(super) fn new(pointer: Pointer, is_durable: bool) -> Self {
+        Self { pointer, is_durable, written_at: None }
     }
 
     /// Writes the pointer if that is due.

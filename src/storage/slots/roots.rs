@@ -1,4 +1,4 @@
-//! Chooses and checks the root directories of slots, and counts the slots that share one.
+//! Chooses and checks the root directories of slots, and measures the slots that share one.
 
 use std::ffi::OsStr;
 use std::os::unix::fs::MetadataExt;
@@ -11,9 +11,13 @@ use crate::primitives::ids::InstanceId;
 use crate::storage::slots::SlotError;
 use crate::storage::slots::files::{ARENA_FILE, SLOTS_DIR, application_dir};
 use crate::storage::slots::listing::Listing;
+use crate::storage::spool::BLOCK_BYTES;
 use crate::storage::spool::ledger::LEDGER_FILE;
 use crate::sys::fs::file::{self, FileSystem};
 use crate::sys::process;
+
+/// The most entries of a volume that a starting client examines. They may be the application's.
+const SEARCHED_ENTRIES_MAX: usize = 64;
 
 /// Returns `ring.dir`, unless the process has become a user who may not write there. The default
 /// directory then takes its place, because rings in private memory would end with the process.
@@ -36,9 +40,10 @@ pub(crate) fn with_usable_spool_dir(settings: Arc<Settings>) -> Arc<Settings> {
     }
 
     usable.client.config_warnings.push(format!(
-        "user {} may not write to spool.dir={}, so a reboot would lose waiting records; make that \
+        "user {} may not write to {}={}, so a reboot would lose waiting records; make that \
          user its owner",
         file::effective_user(),
+        settings.option_for(Some(denied), "spool.dir"),
         denied.display()
     ));
     Arc::new(usable)
@@ -59,10 +64,10 @@ fn is_denied_to_new_user(root: &Path, settings: &Settings) -> bool {
 pub(crate) fn check_usable(settings: &Settings) -> Result<(), SlotError> {
     let ring = ring_dir_of(settings).map_or_else(default_root, Path::to_owned);
     let dirs = [("spool.dir", settings.spool.dir.as_deref()), ("ring.dir", Some(ring.as_path()))];
-    check_chosen(dirs, &settings.client.name)
+    check_chosen(dirs, settings)
 }
 
-/// Checks that the directory of the application `name` can be created in each configured directory.
+/// Checks that the directory of the application can be created in each configured directory.
 /// Each element of `dirs` is an option name for the error message, such as `spool.dir`, and that
 /// option's value.
 ///
@@ -70,13 +75,14 @@ pub(crate) fn check_usable(settings: &Settings) -> Result<(), SlotError> {
 /// accepted, since that may be temporary.
 pub(crate) fn check_chosen(
     dirs: [(&'static str, Option<&Path>); 2],
-    name: &str,
+    settings: &Settings,
 ) -> Result<(), SlotError> {
+    let name = &settings.client.name;
     for (option, dir) in dirs {
         let Some(dir) = dir else { continue };
         let absolute = std::path::absolute(dir).unwrap_or_else(|_| dir.to_owned());
         file::check_creatable(&absolute.join(name)).map_err(|source| SlotError::Unusable {
-            option,
+            option: settings.option_for(Some(dir), option),
             path: dir.into(),
             source,
             user: file::effective_user(),
@@ -85,31 +91,50 @@ pub(crate) fn check_chosen(
     Ok(())
 }
 
-/// Counts the slots of all applications under one root directory, in order to divide a tmpfs among
-/// their processes. `dir` is any slot directory under that root.
+/// Measures the slots of all applications under one root directory, in order to divide a file
+/// system among their processes. `dir` is any slot directory under that root.
 ///
-/// An orphan whose arena was already recovered and removed is not counted, since it needs almost no
-/// space beyond its records.
-pub(crate) fn count_beside(dir: &Path) -> u64 {
+/// Returns the bytes that each slot's arena has allocated on demand. An orphan whose arena was
+/// already recovered and removed is left out, since it needs almost no space beyond its records.
+pub(crate) fn arenas_beside(dir: &Path) -> Vec<u64> {
     // On tmpfs, a directory has two links, and one more for each directory in it.
     let has_one_directory = |dir: &Path| fs::metadata(dir).is_ok_and(|it| it.nlink() == 3);
     if dir.ancestors().skip(1).take(3).all(has_one_directory) {
-        return 1;
+        return vec![grown_arena_bytes(dir).unwrap_or(0)];
     }
 
-    let Some(root) = application_dir(dir).parent() else { return 0 };
-    let mut count = 0;
+    let mut arenas = Vec::new();
+    let Some(root) = application_dir(dir).parent() else { return arenas };
     for name in Listing::of(root).names {
         for folder in [root.join(&name).join(SLOTS_DIR), root.join(&name)] {
             for instance in Listing::of(&folder).instances() {
                 let slot = folder.join(instance.to_string());
-                let has_only_a_spool =
-                    !slot.join(ARENA_FILE).exists() && slot.join(LEDGER_FILE).exists();
-                count += u64::from(!has_only_a_spool);
+                let is_starting = || !slot.join(LEDGER_FILE).exists();
+                arenas.extend(grown_arena_bytes(&slot).or_else(|| is_starting().then_some(0)));
             }
         }
     }
-    count
+    arenas
+}
+
+/// Returns `None` if the `slot` has no arena.
+fn grown_arena_bytes(slot: &Path) -> Option<u64> {
+    let arena = fs::metadata(slot.join(ARENA_FILE)).ok()?;
+    let bytes = arena.blocks() * BLOCK_BYTES;
+
+    // An arena of a configured size is fully allocated, and takes nothing from the default budget.
+    if bytes >= arena.len() {
+        return Some(0);
+    }
+    // Each destination of a client has a link to the same file.
+    Some(bytes / arena.nlink().max(1))
+}
+
+/// Returns the subdirectories of `dir` that are spool roots of the application `name`.
+pub(crate) fn roots_below(dir: &Path, name: &str) -> Vec<PathBuf> {
+    let entries = fs::read_dir(dir).into_iter().flatten().flatten().take(SEARCHED_ENTRIES_MAX);
+    let paths = entries.map(|entry| entry.path());
+    paths.filter(|root| root.join(name).join(SLOTS_DIR).is_dir()).collect()
 }
 
 /// Returns the spool root above `dir`, if `dir` is an application, `@slots` or slot directory.
@@ -171,8 +196,9 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join("file");
         fs::write(&file, b"").unwrap();
+        let settings = crate::Config::from_url("kafka://h/t").unwrap().settings().unwrap();
         let check =
-            |path: &Path| check_chosen([("ring.dir", None), ("spool.dir", Some(path))], "app");
+            |path: &Path| check_chosen([("ring.dir", None), ("spool.dir", Some(path))], &settings);
         for path in [file.as_path(), &file.join("below"), Path::new("/proc/nothing")] {
             let error = check(path).unwrap_err().to_string();
             assert!(error.starts_with(&format!("spool.dir={}: ", path.display())), "{error}");

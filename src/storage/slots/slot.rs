@@ -106,9 +106,19 @@ impl Slot {
         &self.notes.ends
     }
 
+    /// Returns how many record numbers the slot's instance has used, if its notes have that.
+    pub(crate) fn noted_records(&self) -> Option<u64> {
+        self.notes.records_of(self.instance)
+    }
+
     /// Replaces those ends. They are written by [`Slot::save_notes`], or when the slot is dropped.
     pub(crate) fn set_ends(&mut self, ends: Vec<End>) {
         self.notes.ends = ends;
+    }
+
+    /// Names the ancestor that will deliver the slot. That is written when the slot is dropped.
+    pub(crate) fn set_heir(&mut self, heir: Option<String>) {
+        self.notes.heir = heir;
     }
 
     pub(crate) fn save_notes(&mut self) -> io::Result<()> {
@@ -178,10 +188,10 @@ impl Slot {
         noted.end = noted.end.max(pending.end);
     }
 
-    /// Returns `None` if the slot's spool has its own directory, or if its destination is local.
+    /// Returns `None` if the slot's spool is in a configured directory, or if its destination is local.
     fn new_backlog_marker(&self) -> Option<BacklogMarker> {
         let is_local = self.destination.as_ref().is_some_and(Destination::is_local);
-        if is_local || self.ring_dir != self.spool_dir {
+        if is_local || self.notes.is_persistent || self.ring_dir != self.spool_dir {
             return None;
         }
         let root = self.application_dir().parent()?;

@@ -76,9 +76,12 @@ impl SlotDirs {
             (!settings.client.is_temporary).then(|| settings.service.clone());
         slot_dirs.searcher.program = Program::of_client(settings);
 
+        slot_dirs.searcher.has_state_dir = settings.has_rings_in_state_dir();
         slot_dirs.notes.program = slot_dirs.searcher.program.clone();
         slot_dirs.notes.settings = Some(writer_settings::encode(settings));
         slot_dirs.notes.has_open_rings = true;
+        slot_dirs.notes.is_persistent =
+            settings.has_rings_in_state_dir() && spool_dir == Some(&slot_dirs.ring);
         slot_dirs.of_destination(settings)
     }
 
@@ -242,6 +245,7 @@ impl SlotDirs {
         let notes = Notes {
             is_adopted: false,
             is_erased: false,
+            is_persistent: other.notes.is_persistent && ring == self.spool,
             pending: 0..0,
             ends: Vec::new(),
             ..other.notes.clone()
@@ -353,9 +357,14 @@ impl SlotDirs {
 
     /// Returns a writer of the pointer to the spool root, if that needs one.
     pub(crate) fn pointer_writer(&self) -> Option<PointerWriter> {
+        // A default spool is beside the rings, where tools look anyway.
+        if self.ring == self.spool && !self.notes.is_persistent {
+            return None;
+        }
+
         let name = self.client.as_ref().unwrap_or(&self.name).clone();
         let pointer = Pointer { name, ring: self.ring.clone(), spool: self.spool.clone() };
-        PointerWriter::new(pointer, self.is_durable())
+        Some(PointerWriter::new(pointer, self.is_durable()))
     }
 
     pub(crate) fn control_file(&self) -> PathBuf {
@@ -367,6 +376,13 @@ impl SlotDirs {
 pub(crate) fn may_create_rings(settings: &Settings) -> bool {
     let slot_dirs = SlotDirs::of(settings);
     file::check_creatable(&slot_dirs.ring.join(&slot_dirs.name)).is_ok()
+}
+
+/// Returns whether a destination with `settings` [has work before its first
+/// record](Inventory::needs_recovery).
+pub(crate) fn needs_recovery(settings: &Settings) -> bool {
+    let scan = Scan::default();
+    SlotDirs::of(settings).with_former_names(&scan).inventory(&scan).needs_recovery()
 }
 
 /// Returns whether a destination with `settings` has an orphan to adopt.

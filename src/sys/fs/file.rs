@@ -2,7 +2,7 @@
 //!
 //! Every function here may block on the disk.
 
-use std::ffi::CString;
+use std::ffi::{CStr, CString};
 use std::fs::{DirBuilder, File, Metadata, OpenOptions, Permissions};
 use std::io::{self, Read};
 use std::mem::MaybeUninit;
@@ -256,7 +256,11 @@ pub(crate) struct FileSystem {
 impl FileSystem {
     /// Returns the file system of the existing directory `path`.
     pub(crate) fn of(path: &Path) -> io::Result<FileSystem> {
-        let name = CString::new(path.as_os_str().as_bytes())?;
+        Self::at(&CString::new(path.as_os_str().as_bytes())?)
+    }
+
+    /// Like [`FileSystem::of`], without an allocation.
+    pub(crate) fn at(name: &CStr) -> io::Result<FileSystem> {
         // SAFETY: the name ends with a zero, and `status` has room for the result.
         Self::query(|status| unsafe { libc::statfs(name.as_ptr(), status) })
     }

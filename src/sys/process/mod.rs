@@ -57,11 +57,18 @@ pub(crate) fn token_of(pid: u32) -> Option<String> {
     Stat::of(pid)?.token()
 }
 
+/// Returns the tokens of this process's parent, its parent and so on, as far as `/proc` shows them.
+pub(crate) fn ancestors() -> impl Iterator<Item = String> {
+    let parent = Stat::of(std::os::unix::process::parent_id());
+    std::iter::successors(parent, |stat| Stat::of(stat.parent)).map_while(|stat| stat.token())
+}
+
 /// What `/proc` shows of a process.
 struct Stat {
     /// The PID, the start time and the PID namespace, separated by spaces.
     prefix: String,
     stack: Option<u64>,
+    parent: u32,
 }
 
 impl Stat {
@@ -76,7 +83,8 @@ impl Stat {
         let behind_name = stat.rsplit_once(')').map_or("", |(_, rest)| rest);
         let field = |number: usize| behind_name.split_whitespace().nth(number - 3).unwrap_or("0");
         let stack = field(28).parse().ok().filter(|address| *address != 0);
-        Self { prefix: format!("{pid} {} {namespace}", field(22)), stack }
+        let parent = field(4).parse().unwrap_or(0);
+        Self { prefix: format!("{pid} {} {namespace}", field(22)), stack, parent }
     }
 
     fn token(&self) -> Option<String> {

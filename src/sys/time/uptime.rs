@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use crate::sys::fs::file;
 use crate::sys::os;
 
 /// The time since an arbitrary point of this boot.
@@ -15,8 +16,14 @@ pub(crate) fn now() -> Duration {
 
 /// Identifies this boot, unless /proc is missing.
 pub(crate) fn boot_id() -> Option<String> {
-    let id = std::fs::read_to_string("/proc/sys/kernel/random/boot_id").ok()?;
+    let id = file::read_short_text("/proc/sys/kernel/random/boot_id")?;
     Some(id.trim().to_owned())
+}
+
+/// Folds [`boot_id`] into 64 bits. Arenas store the result, so it must not change.
+pub(crate) fn boot_digest() -> Option<u64> {
+    let fold = |sum: u64, byte: u8| sum.wrapping_mul(31).wrapping_add(byte.into());
+    Some(boot_id()?.bytes().fold(1, fold))
 }
 
 /// When the system started, in nanoseconds since the epoch; 0 if unknown.

@@ -15,7 +15,7 @@ use crate::sys::time::uptime;
 use crate::tools::cli::level_filters::FoundFilter;
 use crate::tools::cli::processes::{Process, Processes, State};
 use crate::tools::cli::published::{Control, ControlStatus};
-use crate::tools::cli::{level_filters, processes};
+use crate::tools::cli::{finder, level_filters, processes};
 
 /// How long to wait for processes to confirm a request. They read the control file once a second.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(4);
@@ -133,7 +133,7 @@ impl Application {
     pub(crate) fn replace(&mut self, keys: &[&str], requests: &[Request]) -> Result<(), String> {
         let mut roots = self.ring_roots(!requests.is_empty());
         if roots.is_empty() && !requests.is_empty() {
-            let root = crate::storage::slots::default_root();
+            let root = finder::state_variable().unwrap_or_else(crate::storage::slots::default_root);
             file::create_private_directory(&root).map_err(|it| failure("write", &root, &it))?;
             roots.insert(root);
         }

@@ -27,8 +27,9 @@ const RUNTIME: &str = "/run";
 const RUNTIME_RINGS: &str = "logdrive";
 /// The slots of containers are reached through this directory.
 pub(crate) const PROCESSES: &str = "/proc";
-pub(crate) const RING_VARIABLE: &str = "LOGDRIVE_RING_DIR";
-pub(crate) const SPOOL_VARIABLE: &str = "LOGDRIVE_SPOOL_DIR";
+const STATE_VARIABLE: &str = "LOGDRIVE_STATE_DIR";
+const RING_VARIABLE: &str = "LOGDRIVE_RING_DIR";
+const SPOOL_VARIABLE: &str = "LOGDRIVE_SPOOL_DIR";
 /// The most directories that a message lists.
 const SHOWN_MAX: usize = 8;
 
@@ -73,7 +74,7 @@ impl Finder {
     /// Like [`Finder::for_service`], but also searches every ring directory that has a backlog.
     pub(crate) fn anywhere(name: &str) -> Self {
         let mut finder = Self::for_service(Some(name));
-        if variable(RING_VARIABLE).is_none() {
+        if ring_variable().is_none() {
             finder.spool_roots.extend(dirs_of_pointers().iter().flat_map(|dir| marked_roots(dir)));
         }
         finder
@@ -82,10 +83,12 @@ impl Finder {
     /// Searches the default directories, and those in the environment. For the root user, this
     /// covers all users and containers.
     pub(crate) fn on_host() -> Self {
-        let own = [slots::default_root()].into_iter().chain(variable(RING_VARIABLE));
+        let own = [slots::default_root()].into_iter().chain(ring_variable());
         let mut places = Vec::from_iter(own.map(Place::on_host));
         if effective_user() == 0 {
             places.extend(places_of_all_users());
+        } else {
+            places.extend(state_dirs(&pointers::own_dir(), Path::new("/")));
         }
         let spool_roots = spool_roots(&|pointer| is_searched(&places, &pointer.ring));
         Self { places, spool_roots, erased: Vec::new() }
@@ -95,7 +98,7 @@ impl Finder {
     /// ring directory in the environment keeps its clients apart from all others. It also finds the
     /// slots that a reboot has erased.
     pub(crate) fn for_service(name: Option<&str>) -> Self {
-        if let Some(ring) = variable(RING_VARIABLE) {
+        if let Some(ring) = ring_variable() {
             let spool_roots = spool_roots(&|pointer| pointer.ring == ring);
             let erased = erased(&|slot| slot.ring_root() == ring);
             return Self { places: vec![Place::on_host(ring)], spool_roots, erased };
@@ -169,7 +172,7 @@ impl Finder {
 /// Returns the spool directory in the environment, and those of the pointers that are wanted.
 fn spool_roots(is_wanted: &dyn Fn(&Pointer) -> bool) -> BTreeSet<PathBuf> {
     let mut roots = pointed_roots(is_wanted);
-    roots.extend(variable(SPOOL_VARIABLE));
+    roots.extend(spool_variable());
     roots
 }
 
@@ -236,8 +239,21 @@ pub(crate) fn shown(path: &Path) -> String {
     line::plain(path.as_os_str().as_encoded_bytes())
 }
 
-/// Returns the directory in the environment variable `name`.
-pub(crate) fn variable(name: &str) -> Option<PathBuf> {
+/// Returns the ring directory that the environment names.
+pub(crate) fn ring_variable() -> Option<PathBuf> {
+    variable(RING_VARIABLE).or_else(state_variable)
+}
+
+/// Returns the spool directory that the environment names.
+pub(crate) fn spool_variable() -> Option<PathBuf> {
+    variable(SPOOL_VARIABLE).or_else(state_variable)
+}
+
+pub(crate) fn state_variable() -> Option<PathBuf> {
+    variable(STATE_VARIABLE)
+}
+
+fn variable(name: &str) -> Option<PathBuf> {
     std::path::absolute(crate::tools::cli::target::variable(name)?).ok()
 }
 
@@ -255,9 +271,31 @@ fn places_of_all_users() -> Vec<Place> {
         if seen.insert((metadata.dev(), metadata.ino())) {
             let users = dirs_of_users(&shared_memory).into_iter();
             places.extend(users.map(|path| Place { root: path, seen_as_root: root.clone() }));
+            for dir in dirs_of_users(&below(&root, Path::new(pointers::PARENT))) {
+                places.extend(state_dirs(&dir, &root));
+            }
         }
     }
     places
+}
+
+/// Returns each `state.dir` to which the pointers in `dir` lead.
+fn state_dirs(dir: &Path, seen_as_root: &Path) -> Vec<Place> {
+    let owner = |dir: &Path| dir.symlink_metadata().ok().map(|it| it.uid());
+    let mut roots = BTreeSet::new();
+    for pointer in pointers::list(dir).iter().filter(|pointer| pointer.ring == pointer.spool) {
+        // `logdrive level` writes there, so nobody may lead it to another user's directory.
+        let root = below(seen_as_root, &pointer.ring);
+        if owner(&root.join(&pointer.name)) == owner(dir) {
+            roots.insert(root);
+        }
+    }
+    roots.into_iter().map(|root| Place { root, seen_as_root: seen_as_root.to_owned() }).collect()
+}
+
+/// Returns our path to the absolute `path` of a process whose root directory is `root`.
+fn below(root: &Path, path: &Path) -> PathBuf {
+    root.join(path.strip_prefix("/").unwrap_or(path))
 }
 
 fn dirs_of_users(parent: &Path) -> Vec<PathBuf> {

@@ -30,8 +30,6 @@ pub(crate) const SHIP: Defaults = Defaults {
 };
 /// Overrides [`Defaults::name`].
 const NAME_VARIABLE: &str = "LOGDRIVE_NAME";
-/// Overrides [`Defaults::spool_dir`].
-const SPOOL_VARIABLE: &str = "LOGDRIVE_SPOOL_DIR";
 /// The most warnings that [`warn_once`] remembers.
 const WARNINGS_MAX: usize = 1024;
 
@@ -70,7 +68,7 @@ impl Target {
 
     /// Builds the client configuration, which may have additional destinations. Later sources
     /// override earlier ones: environment variables, the command's `defaults`, the URL, `spool` and
-    /// `--set`. As an exception, `LOGDRIVE_NAME` and `LOGDRIVE_SPOOL_DIR` override `defaults`.
+    /// `--set`. As an exception, variables override the name and directory in `defaults`.
     ///
     /// # Errors
     ///
@@ -84,8 +82,6 @@ impl Target {
         if self.skips_secrets {
             config.skip_secrets();
         }
-        let spool_dir = (defaults.spool_dir)().map(|dir| (SPOOL_VARIABLE, dir));
-        config.load_environment(spool_dir)?;
         config.load_environment(std::env::vars_os())?;
 
         // A password may contain `?`, so only the whole URL shows what an error must not quote.
@@ -108,6 +104,10 @@ impl Target {
                 .split_once('=')
                 .ok_or_else(|| format!("--set {}: expected NAME=VALUE", quoting::pair(pair)))?;
             config.set(name, value)?;
+        }
+
+        if let Some(dir) = (defaults.spool_dir)() {
+            config.set_default_spool_dir(&dir)?;
         }
 
         // Validate now, so that conflicting options are reported before any file is opened.

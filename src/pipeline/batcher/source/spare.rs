@@ -34,6 +34,12 @@ impl RecentPeak {
         self.current = self.current.max(used);
     }
 
+    /// Gives up the memory of earlier peaks.
+    pub(super) fn forget(&mut self) {
+        self.current = 0;
+        self.previous = self.previous.and(Some(0));
+    }
+
     /// Returns how many free arena chunks should stay backed by memory, given that `used` chunks
     /// are in use now. That is enough to reach the recent peak again, plus a margin.
     pub(super) fn spare_chunks(&mut self, now: Moment, used: u32) -> u32 {

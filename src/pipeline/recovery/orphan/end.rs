@@ -10,12 +10,6 @@ use crate::primitives::end::{End, EndKind};
 use crate::ring::Arena;
 use crate::storage::slots::Slot;
 
-/// Returns how many record numbers the instance of `slot` has used, if its notes have that.
-pub(super) fn noted_records(slot: &Slot) -> Option<u64> {
-    let is_own = |end: &&End| end.instance == slot.instance() && end.kind == EndKind::Exact;
-    slot.ends().iter().find(is_own).map(|end| end.records)
-}
-
 /// Returns the end of an orphan that has no readable arena.
 pub(super) fn without_rings(slot: &Slot) -> Option<End> {
     // A relay stores no settings, and its instance has no records of its own.
@@ -42,6 +36,10 @@ pub(super) fn of_rings(slot: &Slot, arena: &Arena, destination: usize) -> End {
         end.kind = EndKind::Cut;
     } else {
         end.records = arena.progress(destination).next_record();
+    }
+    if arena.is_of_another_boot() {
+        // Nothing shows whether the last pages have reached the disk.
+        end.kind = EndKind::Cut;
     }
     end
 }

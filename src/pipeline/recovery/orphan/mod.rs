@@ -136,7 +136,7 @@ impl OpenOrphan {
             if let Some((_, reader)) = &mut spool {
                 let before = pending.start;
                 reader.set_resolved_watermark(spool::ResolvedWatermark { before, doubtful: 0..0 });
-                let records = pending.end.max(end::noted_records(&slot).unwrap_or(0));
+                let records = pending.end.max(slot.noted_records().unwrap_or(0));
                 for loss in reader.expect_records_through(records.min(COUNT_MAX)) {
                     journal.add(&loss);
                 }
@@ -168,8 +168,8 @@ impl OpenOrphan {
         }
 
         // If the arena is a copy, the process that owns the original may have kept running and used
-        // the following record numbers.
-        let may_stay = !rings.is_copy && !moves_rings;
+        // the following record numbers. A power failure can hide used numbers too.
+        let may_stay = !rings.is_copy && !rings.may_be_stale && !moves_rings;
         match next {
             Some(next) if may_stay && next.record >= rings.numbered => {
                 rings.next_group = next.group;
@@ -468,6 +468,8 @@ struct OrphanRings {
     /// Whether the arena file is a copy of the one that its owner created. That process may have
     /// kept running and used further record numbers, so recovery must not continue its numbering.
     is_copy: bool,
+    /// Whether the owner ran during another boot, so that the files may lack its last writes.
+    may_be_stale: bool,
 }
 
 impl OrphanRings {
@@ -497,9 +499,18 @@ impl OrphanRings {
         }
         let is_copy = is_original && arena.is_copy();
 
+        let may_be_stale = is_original && arena.is_of_another_boot();
+        if may_be_stale && slot.noted_records().is_some() {
+            // The spool has had all records, so whatever the rings still show is stale.
+            return Ok(None);
+        }
+
         let unread = Unread { arena: &arena, destination, committed: positions };
         let calibration = unread.time_anchor(slot, clock);
         let mut consumer = Consumer::adopt_for(arena.clone(), destination, positions);
+        if may_be_stale {
+            consumer.truncate_stale_rings(&calibration);
+        }
         let topics = topics(&arena, destination);
 
         // Only the main destination counts refused log calls, so that each is counted once.
@@ -527,6 +538,7 @@ impl OrphanRings {
             numbered,
             resolved_watermark,
             is_copy,
+            may_be_stale,
             encoder: Encoder::new(settings, topic_metadata, None)?
                 .for_orphan(arena.sites().snapshot(), &destination_info.origin)
                 .into(),

@@ -75,10 +75,17 @@ impl Entry {
     /// Returns the directory of the arena, as recorded in the file `slot`. If that entry is missing
     /// or invalid, this returns the path that the location gives.
     pub(crate) fn recorded_ring_dir(&self) -> PathBuf {
+        // A volume with `state.dir` may have been copied, or mounted at another path.
+        if self.slot_notes().is_persistent {
+            return self.spool_dir();
+        }
+
         match self.names() {
             Some((dir, _)) if dir.ends_with(self.instance.to_string()) && dir.is_dir() => {
                 dir.clone()
             }
+            // A power failure can empty the file `slot`.
+            _ if self.spool_dir().join(ARENA_FILE).exists() => self.spool_dir(),
             Some(_) | None => self.ring_dir(),
         }
     }

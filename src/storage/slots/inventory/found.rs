@@ -117,6 +117,13 @@ impl FoundSlot {
             && (was_erased || had_rings())
     }
 
+    /// Returns whether the owner has left rings that a power failure may have made stale.
+    pub(crate) fn has_rings_of_another_boot(&self) -> bool {
+        let is_closed = self.notes.records_of(self.instance).is_some();
+        let arena = self.orphaned_arena().filter(|_| !is_closed);
+        arena.is_some_and(|arena| crate::storage::inspect::rings::is_of_another_boot(&arena))
+    }
+
     /// Returns whether the spool is gone too, with any records that were not delivered.
     pub(crate) fn has_lost_spool(&self) -> bool {
         let has_ledger =

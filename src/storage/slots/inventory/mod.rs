@@ -25,6 +25,7 @@ use crate::storage::slots::listing::Listing;
 use crate::storage::slots::location::Location;
 use crate::storage::spool::BLOCK_BYTES;
 use crate::storage::spool::ledger::LEDGER_FILE;
+use crate::sys::process;
 
 pub(crate) use entry::Entry;
 pub(crate) use scan::Scan;
@@ -109,6 +110,31 @@ impl Inventory {
         self.all_orphans().any(|slot| self.is_ours(slot))
     }
 
+    /// Returns whether there is an orphan to adopt, or a running process in the same `state.dir`.
+    /// That may be in the container that ours replaces, and will then soon be an orphan.
+    pub(crate) fn needs_recovery(&self) -> bool {
+        let is_of_another = |slot: &Entry| slot.owner().is_some_and(|it| it != process::token());
+        let may_be_replaced = |slot: &Entry| is_of_another(slot) && self.is_ours(slot);
+        self.has_orphans() || (self.searcher.has_state_dir && self.at_home().any(may_be_replaced))
+    }
+
+    /// Returns whether the process with this `token` has an open client that adopts our slots.
+    pub(crate) fn has_client_of(&self, token: &str) -> bool {
+        let own = self.searcher.adopter.as_ref().map(|adopter| adopter.destination());
+        self.at_home().any(|slot| {
+            slot.owner() == Some(token)
+                && !slot.slot_notes().is_adopted
+                && slot.destination() == own
+                && self.is_ours(slot)
+        })
+    }
+
+    /// Returns whether a descendant has left a slot to the process with this `token`.
+    pub(crate) fn has_slot_left_to(&self, token: &str) -> bool {
+        let is_left = |slot: &Entry| slot.slot_notes().heir.as_deref() == Some(token);
+        self.at_home().any(|slot| is_left(slot) && self.is_ours(slot))
+    }
+
     /// Lists the orphans by location and instance, except those that are the concern of another
     /// destination of the client or of another program.
     pub(crate) fn orphans(&self) -> Vec<&Entry> {
@@ -169,7 +195,10 @@ impl Inventory {
     pub(crate) fn orphan_overhead_bytes(&self) -> u64 {
         let orphans = self.at_home().filter(|slot| slot.is_orphan() && self.is_ours(slot));
         let files = [ARENA_FILE, LEDGER_FILE, SLOT_FILE, DESTINATION_FILE];
-        let paths = orphans.flat_map(|slot| files.map(|file| slot.spool_dir().join(file)));
+        // The arenas in `state.dir` have their own share of the volume, outside the quota.
+        let files = if self.searcher.has_state_dir { &files[1..] } else { &files };
+        let paths = orphans.flat_map(|slot| files.iter().map(|file| slot.spool_dir().join(file)));
+
         // An arena is a sparse file, so allocated blocks are counted instead of lengths.
         paths.filter_map(|path| path.metadata().ok()).map(|it| it.blocks() * BLOCK_BYTES).sum()
     }

@@ -18,6 +18,7 @@ pub(in crate::storage::slots) struct Searcher {
     pub(crate) service: Option<Arc<Service>>,
     /// `None` if the client has a `name`.
     pub(crate) program: Option<Program>,
+    pub(crate) has_state_dir: bool,
 }
 
 impl Searcher {

@@ -28,7 +28,7 @@ const VALIDITY: Duration = Duration::from_secs(10);
 pub(crate) struct Arguments {
     /// The `name` option of the processes.
     name: String,
-    /// Search this ring.dir or spool.dir instead of the default locations. May be repeated.
+    /// Search this state.dir, ring.dir or spool.dir instead of the defaults. May be repeated.
     #[arg(long = "dir", value_name = "DIR")]
     dirs: Vec<PathBuf>,
 }

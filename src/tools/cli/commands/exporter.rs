@@ -50,7 +50,7 @@ pub(crate) struct Arguments {
     /// name must end in .prom.
     #[arg(long, value_name = "FILE", conflicts_with = "listen")]
     textfile: Option<PathBuf>,
-    /// Search this ring.dir or spool.dir instead of the default locations. May be repeated.
+    /// Search this state.dir, ring.dir or spool.dir instead of the defaults. May be repeated.
     #[arg(long = "dir", value_name = "DIR")]
     dirs: Vec<PathBuf>,
 }

@@ -29,7 +29,7 @@ pub(crate) struct Arguments {
     /// Print one JSON object.
     #[arg(long)]
     json: bool,
-    /// Search this ring.dir or spool.dir instead of the default locations. May be repeated.
+    /// Search this state.dir, ring.dir or spool.dir instead of the defaults. May be repeated.
     #[arg(long = "dir", value_name = "DIR")]
     dirs: Vec<PathBuf>,
 }

@@ -234,7 +234,7 @@ fn open_and_check(
     is_stopping: &AtomicBool,
 ) -> Result<(), Box<dyn Error>> {
     let client = Client::start_with(config, vec![Box::new(EmptySource)])?;
-    check_crash_safety(findings, &client.main_health().problems);
+    check_crash_safety(findings, &config.settings()?, &client.main_health().problems);
     if arguments.send {
         send(findings, &client, arguments.within, is_stopping);
     }
@@ -277,19 +277,24 @@ fn check_clock(findings: &mut Findings) {
 fn check_directories(findings: &mut Findings, settings: &Settings) {
     let rings = settings.ring.dir.clone().unwrap_or_else(slots::default_root);
     let Some(system) = file_system(&rings) else {
+        let option = settings.option_for(Some(&rings), "ring.dir");
         return findings
-            .bad(format!("cannot access {}; set ring.dir to another directory", rings.display()));
+            .bad(format!("cannot access {}; set {option} to another directory", rings.display()));
     };
 
     let place = rings.display();
     let free = system.free_bytes / MEBIBYTE;
     if system.free_bytes < TMPFS_FREE_BYTES_MIN {
+        let advice = if settings.has_rings_in_state_dir() {
+            "free some space or enlarge the volume"
+        } else {
+            "use --shm-size=256m in Docker, or an emptyDir with medium: Memory in Kubernetes"
+        };
         findings.bad(format!(
-            "rings in {place}: only {free} MiB free, {} MiB needed; use --shm-size=256m in \
-             Docker, or an emptyDir with medium: Memory in Kubernetes",
+            "rings in {place}: only {free} MiB free, {} MiB needed; {advice}",
             TMPFS_FREE_BYTES_MIN / MEBIBYTE
         ));
-    } else if system.is_tmpfs() {
+    } else if system.is_tmpfs() || settings.has_rings_in_state_dir() {
         findings.good(format!("rings in {place}: {free} MiB free"));
     } else {
         findings.note(format!(
@@ -298,10 +303,11 @@ fn check_directories(findings: &mut Findings, settings: &Settings) {
     }
 
     match &settings.spool.dir {
+        None if !system.is_tmpfs() => compare_quota(findings, settings, &rings, &system),
         None => {
             findings.note(
-                "the spool is in memory: records survive kill -9 but not a reboot; set spool.dir \
-                 to keep them on disk",
+                "the spool is in memory, and a reboot or a container's stop erases it; to keep \
+                 waiting records, set spool.dir on a host, or state.dir to a container's volume",
             );
             if settings.spool.bytes_max.is_some() {
                 compare_quota(findings, settings, &rings, &system);
@@ -352,11 +358,15 @@ fn file_system(dir: &Path) -> Option<FileSystem> {
     dir.ancestors().find_map(|dir| FileSystem::of(dir).ok())
 }
 
-fn check_crash_safety(findings: &mut Findings, problems: &[Problem]) {
+fn check_crash_safety(findings: &mut Findings, settings: &Settings, problems: &[Problem]) {
     let is_hazard = |kind| matches!(kind, ProblemKind::Unsafe | ProblemKind::NoDisk);
     let hazards: Vec<_> = problems.iter().filter(|problem| is_hazard(problem.kind)).collect();
     if hazards.is_empty() {
-        findings.good("accepted records survive kill -9");
+        findings.good(if settings.has_rings_in_state_dir() {
+            "accepted records survive kill -9, and a container's stop if state.dir is on a volume"
+        } else {
+            "accepted records survive kill -9 on a host; a container needs state.dir for that"
+        });
     }
     for problem in hazards {
         findings.bad(&problem.message);

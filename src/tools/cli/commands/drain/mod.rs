@@ -54,7 +54,7 @@ const CLIENTS_MAX: usize = 8;
   logdrive drain /var/lib/shop/spool --to file://./recovered.log
   logdrive drain --name shop --from kafka://mistyped:9092 --discard")]
 pub(crate) struct Arguments {
-    /// The spool directory (the value of --spool or spool.dir). With --name, ring.dir works too.
+    /// The value of --spool, spool.dir or state.dir. With --name, ring.dir works too.
     #[arg(required_unless_present = "name")]
     dir: Option<PathBuf>,
     /// The service's name option, or one destination's name as `logdrive spool` shows it.

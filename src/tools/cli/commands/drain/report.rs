@@ -1,6 +1,6 @@
 //! Says which records `drain` has not delivered, and why.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use crate::config::{Adopter, Destination};
 use crate::pipeline::advice;
@@ -42,8 +42,8 @@ pub(super) fn records_in(slot: &FoundSlot) -> u64 {
     view.records + slot.records_in_arena().unwrap_or(0)
 }
 
-/// Warns of the `slots` whose rings are gone, and returns their number. `to` is where they are
-/// redirected.
+/// Warns of the `slots` whose rings are gone or may be stale, and returns the number of the
+/// former. `to` is where they are redirected.
 pub(super) fn lost_rings(slots: &[FoundSlot], to: Option<&Destination>) -> u64 {
     let mut by_service = BTreeMap::<&str, Vec<&FoundSlot>>::new();
     for slot in slots.iter().filter(|slot| slot.has_lost_rings()) {
@@ -51,6 +51,11 @@ pub(super) fn lost_rings(slots: &[FoundSlot], to: Option<&Destination>) -> u64 {
     }
     for message in by_service.values().filter_map(|lost| advice::lost_rings_sent_to(lost, to)) {
         remark(&format!("logdrive: {message}"));
+    }
+
+    let of_another_boot = slots.iter().filter(|slot| slot.has_rings_of_another_boot());
+    for service in BTreeSet::from_iter(of_another_boot.map(FoundSlot::service)) {
+        remark(&format!("logdrive: {}", advice::rings_of_another_boot(service)));
     }
     by_service.values().map(|lost| lost.len() as u64).sum()
 }

@@ -42,8 +42,9 @@ use crate::tools::stdio;
   logdrive spool --name shop --records
   logdrive spool /var/lib/shop/spool --dead-letters --to kafka://broker/app")]
 pub(crate) struct Arguments {
-    /// Search only this spool directory (the value of --spool or spool.dir). For dead letters, the
-    /// default is $LOGDRIVE_SPOOL_DIR, else $LOGDRIVE_RING_DIR, else shared memory.
+    /// Search only this directory (the value of --spool, spool.dir or state.dir). For dead letters,
+    /// the default is $LOGDRIVE_SPOOL_DIR, else $LOGDRIVE_STATE_DIR, else $LOGDRIVE_RING_DIR, else
+    /// shared memory.
     dir: Option<PathBuf>,
     /// Show only the service with this name option, with all its destinations. With DIR and
     /// --dead-letters, list or replay only those that are listed under this name.
@@ -136,7 +137,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<Outcome, Box<dyn Error>> {
 
 /// Returns where to search if the user has passed no directory.
 fn default_finder(name: Option<&str>) -> Finder {
-    match finder::variable(finder::SPOOL_VARIABLE) {
+    match finder::spool_variable() {
         Some(root) if name.is_none() => Finder::in_dirs(&[root]),
         Some(_) | None => Finder::for_service(name),
     }
@@ -189,8 +190,7 @@ fn has_directory_of(root: &Path, name: &str) -> bool {
 
 /// Where a client with this environment keeps its spool.
 fn default_dir() -> PathBuf {
-    let mut dirs = [finder::SPOOL_VARIABLE, finder::RING_VARIABLE].into_iter();
-    dirs.find_map(finder::variable).unwrap_or_else(slots::default_root)
+    finder::spool_variable().or_else(finder::ring_variable).unwrap_or_else(slots::default_root)
 }
 
 /// Describes the slots that are in `dir`, or that a search has found.

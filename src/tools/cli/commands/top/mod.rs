@@ -51,7 +51,7 @@ pub(crate) struct Arguments {
     /// Print all statistics as one JSON object and exit.
     #[arg(long)]
     json: bool,
-    /// Search this ring.dir or spool.dir instead of the default locations. May be repeated.
+    /// Search this state.dir, ring.dir or spool.dir instead of the defaults. May be repeated.
     #[arg(long = "dir", value_name = "DIR")]
     dirs: Vec<PathBuf>,
 }
