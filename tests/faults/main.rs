@@ -85,5 +85,6 @@ mod row;
 mod shared_memory;
 mod sidecar;
 mod sizes;
+mod state_dir;
 mod syscalls;
 mod wrap;

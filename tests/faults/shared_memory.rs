@@ -3,6 +3,7 @@
 use std::path::Path;
 use std::process::Command;
 use std::sync::Barrier;
+use std::time::Duration;
 
 use logdrive::Severity;
 
@@ -82,6 +83,31 @@ fn new_threads_can_log_when_tmpfs_fills_before_the_rings_grow() {
     let mut found = cat_lines(&dirs);
     found.sort();
     assert_same_lines(&found, &Vec::from_iter((0..NEW_THREADS * LINES).map(line)));
+}
+
+/// Records this large are logged much faster than they are compressed.
+#[test]
+fn the_rings_of_all_clients_share_one_budget() {
+    let mount = Mount::new(Kind::Tmpfs);
+    let env = TestEnv::with_rings_in(mount.dir().join("rings"));
+    let options = format!("codec=gzip&warnings=false&spool.dir={}", env.spool_dir().display());
+    let address = reserved_address();
+    let clients = [(); 6].map(|()| env.client(&[address], &options));
+    let line = Vec::from_iter((0..15_000_u32).map(|it| b'a' + (it * it / 7 % 26) as u8));
+
+    let accepted = (0..1_000).take_while(|_| clients[5].log(Severity::Info, &line).is_ok());
+    assert_eq!(accepted.count(), 1_000, "the last client has room for 15 MB");
+
+    for client in &clients {
+        let accepted = (0..20_000).take_while(|_| client.log(Severity::Info, &line).is_ok());
+        assert!((20..20_000).contains(&accepted.count()), "each client has some room");
+        client.log(Severity::Warn, "the reserve has room").unwrap();
+        let free = free_percent(&mount.dir());
+        assert!(free >= 60, "the rings leave {free} %");
+    }
+    for client in clients {
+        client.close(Duration::ZERO).unwrap_err();
+    }
 }
 
 /// Returns the free space that `df` reports.

@@ -436,3 +436,24 @@ fn a_worker_writes_directly_to_a_file_in_a_directory_of_root() {
     }));
     assert_eq!(host.lines("app.log"), ["last words"]);
 }
+
+#[test]
+fn a_run_that_starts_as_the_user_warns_of_the_backlog_that_root_has_left() {
+    let host = Host::new();
+    wait_for(fork(|| {
+        let client = Client::open(&host.url_with_spool_dir()).unwrap();
+        client.info("as root");
+        client.close(Duration::ZERO).is_err()
+    }));
+
+    wait_for(fork(|| {
+        // SAFETY: changes this child's user, nothing else.
+        assert_eq!(unsafe { libc::setuid(USER) }, 0);
+        let (sender, warnings) = std::sync::mpsc::channel();
+        let mut config = logdrive::Config::from_url(&host.url_with_spool_dir()).unwrap();
+        config.on_warning(move |warning| sender.send(warning.to_string()).unwrap());
+
+        Client::start(&config).unwrap().close(TIMEOUT).unwrap();
+        warnings.recv_timeout(TIMEOUT).unwrap().contains("as that directory's owner")
+    }));
+}

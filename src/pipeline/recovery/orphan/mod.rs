@@ -594,4 +594,7 @@ impl OrphanRings {
 }
 
 #[cfg(test)]
+#[cfg(target_os = "linux")]
+mod reboot_tests;
+#[cfg(test)]
 pub(in crate::pipeline) mod tests;

@@ -12,14 +12,14 @@ use crate::record::{Record, Severity};
 use crate::ring::RingWriter;
 
 /// Simulates the process that owns a slot. The test performs the batcher's steps itself.
-struct Owner {
-    slot: Slot,
-    arena: Arc<Arena>,
+pub(super) struct Owner {
+    pub(super) slot: Slot,
+    pub(super) arena: Arc<Arena>,
     consumer: Consumer,
-    writer: spool::Writer,
+    pub(super) writer: spool::Writer,
     encoder: Encoder,
-    options: Options,
-    clock: Clock,
+    pub(super) options: Options,
+    pub(super) clock: Clock,
     next_record: u64,
     tickets: u64,
 }
@@ -30,7 +30,7 @@ pub(in crate::pipeline) fn slot_dirs(dir: &Path) -> SlotDirs {
 }
 
 impl Owner {
-    fn new(slot_dirs: &SlotDirs) -> Self {
+    pub(super) fn new(slot_dirs: &SlotDirs) -> Self {
         let config = Config::from_url("receivers://localhost:1/t?codec=none&ring.bytes_max=1MiB");
         let settings = Arc::new(config.unwrap().settings().unwrap());
         let slot = slot_dirs.create().unwrap();
@@ -55,7 +55,7 @@ impl Owner {
 
     /// Drains and releases the rings. If `refuses` is set, the records are not written to the
     /// spool's files, as if the spool had fallen back to memory.
-    fn drain(&mut self, refuses: bool) {
+    pub(super) fn drain(&mut self, refuses: bool) {
         let mut slice = Slice::default();
         let limits = Limits { bytes: RAW_BATCH_BYTES_MAX / 2, records: u32::MAX };
         self.consumer.drain(&mut slice, limits);

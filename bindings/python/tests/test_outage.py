@@ -1,0 +1,95 @@
+"""Who waits for an outage, who delivers afterwards, and what the warnings say."""
+
+import socket
+import subprocess
+
+import pytest
+from conftest import PATIENCE_SECONDS, wait_until
+
+import logdrive
+
+JOB = """
+import logdrive, multiprocessing, sys
+url, method, parent = sys.argv[1:]
+client = logdrive.Client(url)
+
+def work(go):
+    go.wait()
+    client.info("task")
+
+if __name__ == "__main__":
+    if parent == "logs":
+        client.info("started")
+        assert client.flush(50)
+    print("ready", flush=True)
+    input()
+    context = multiprocessing.get_context(method)
+    child = context.Process(target=work, args=[go := context.Event()])
+    child.start()
+    if parent == "closes":
+        client.close()
+    go.set()
+    child.join()
+    print("joined", flush=True)
+"""
+
+
+def start_job(programs, *arguments):
+    job = programs.start(JOB, *arguments, stdin=subprocess.PIPE, stderr=subprocess.PIPE)
+    assert job.stdout.readline() == "ready\n"
+    return job
+
+
+@pytest.mark.parametrize("roles", ["fork logs", "fork silent", "spawn logs", "forkserver logs"])
+def test_the_parent_waits_for_the_server_in_place_of_its_child(programs, receiver, roles):
+    job = start_job(programs, receiver.url(**{"backoff.max": "200ms"}), *roles.split())
+    receiver.kill()
+    print(file=job.stdin, flush=True)
+    assert job.stdout.readline() == "joined\n"
+
+    # The backlog of an unrelated run gets only one second.
+    with pytest.raises(subprocess.TimeoutExpired):
+        job.wait(3)
+    receiver.start()
+    _, errors = job.communicate(timeout=PATIENCE_SECONDS)
+    assert "task" in receiver.messages()
+    assert "drain" not in errors
+
+
+@pytest.mark.parametrize("roles", ["fork closes", "spawn closes"])
+def test_a_child_warns_of_its_backlog_if_its_parent_has_closed(programs, down, roles):
+    job = start_job(programs, down + "?close.deadline=1s", *roles.split())
+    _, errors = job.communicate("\n", PATIENCE_SECONDS)
+    assert "left 1 record in the spool" in errors
+    assert "a container's stop (set state.dir" in errors
+
+
+def test_a_successor_delivers_the_backlog_before_its_first_record(programs, receiver):
+    url = receiver.url(name="shop").replace("linger=1ms", "linger=10s")
+    programs.run("import logdrive, os, sys\nc = logdrive.Client(sys.argv[1])\nc.info('cause')\nos._exit(0)", url)
+    with logdrive.Client(url):
+        wait_until(lambda: receiver.messages() == ["cause"], "the backlog has arrived")
+
+
+def test_an_outage_that_is_over_is_not_reported_as_lasting(receiver, rings):
+    def published():
+        return b"".join(path.read_bytes() for path in rings.glob("*/@figures/*"))
+
+    warnings = []
+    receiver.kill()
+    with logdrive.Client(receiver.url(**{"backoff.max": "200ms"}), on_warning=warnings.append) as client:
+        client.info("step")
+        wait_until(lambda: b"offline" in published(), "the client has noticed the outage")
+        noticed = published()
+        wait_until(lambda: published() != noticed, "its next check has run")
+        receiver.start()
+        wait_until(lambda: receiver.messages() and b"offline" not in published(), "the outage is over")
+    assert [warning.kind for warning in warnings] == ["resumed"]
+
+
+def test_an_exit_that_gives_up_on_a_server_without_errors_names_the_deadline(programs):
+    with socket.create_server(("127.0.0.1", 0)) as slow:
+        url = f"otlp://127.0.0.1:{slow.getsockname()[1]}/app"
+        source = "import logdrive, sys\nc = logdrive.Client(sys.argv[1])\nc.info('late')"
+        _, errors = programs.start(source, url, stderr=subprocess.PIPE).communicate(timeout=PATIENCE_SECONDS)
+    assert "to wait longer, raise close.deadline" in errors
