@@ -135,11 +135,18 @@ fn following_outlasts_an_outage_and_finds_new_partitions() {
 }
 
 #[test]
-fn reading_stops_soon_after_the_end_of_the_times() {
+fn late_records_are_found_unless_reading_is_told_to_stop_early() {
     let key = vec![0; 300_000];
     let batches = (0..40).map(|it| Batch::new(BatchSpec::of(it, 1), Some(&key), [it]));
     let cluster = Cluster::start(vec![batches.collect()]);
-    let output = cluster.run("cat", "logs", &["--until", &time(3)]);
+    let late = Batch::new(BatchSpec::of(40, 1), None, [3]);
+    cluster.state().log(0).append(late);
+
+    let output = cluster.run("cat", "logs", &["--until", &time(3), "--stop-early"]);
     assert_eq!(output.stdout, lines(0..4));
     assert!(cluster.state().fetches < 12 && output.stderr.contains("delivered late"), "{output:?}");
+
+    let output = cluster.run("cat", "logs", &["--until", &time(3)]);
+    assert_eq!(output.stdout, lines(0..4) + "3\n");
+    assert_eq!(output.stderr, "");
 }

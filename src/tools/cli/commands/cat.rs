@@ -56,8 +56,7 @@ const INTERVALS_PER_GAP_CHECK: u64 = 100;
 ///
 /// Reading Kafka joins no consumer group and commits nothing. If a partition is unavailable for
 /// request.timeout (30s), the command exits with 2; with --follow, it keeps trying. It does the
-/// same if a receiver does not answer, after printing what the others have. With a URL, reading
-/// stops about a minute after --until, and so omits a backlog that was stored later.
+/// same if a receiver does not answer, after printing what the others have.
 ///
 /// Exits with 1 if some data is unreadable; run "logdrive verify" for details.
 #[derive(clap::Args)]
@@ -93,6 +92,10 @@ pub(crate) struct Arguments {
     /// Keep printing new records as they arrive.
     #[arg(short, long)]
     follow: bool,
+    /// With a URL, stop reading about a minute after --until. That is faster, but omits records
+    /// that were delivered late, as after an outage.
+    #[arg(long, requires = "until", conflicts_with = "follow")]
+    stop_early: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, ValueEnum)]
@@ -168,8 +171,8 @@ fn report_skipped() {
 
 fn report_early_stop() {
     stdio::remark(format_args!(
-        "logdrive: stopped reading soon after --until; a later one also finds records that were \
-         delivered late"
+        "logdrive: stopped reading soon after --until; omit --stop-early to find records that \
+         were delivered late"
     ));
 }
 
@@ -313,7 +316,7 @@ fn print_stored(
     printer: &mut Printer<impl Write>,
 ) -> Result<Timeline, Box<dyn Error>> {
     let selector = arguments.filter.matcher()?.map(|it| Box::new(it) as Box<dyn Selector>);
-    let wanted = if arguments.follow { *times.start()..=i64::MAX } else { times.clone() };
+    let wanted = if arguments.stop_early { times.clone() } else { *times.start()..=i64::MAX };
 
     let mut timeline = match stored {
         Stored::Directories(dirs) => {
