@@ -287,9 +287,12 @@ impl Scan<'_> {
         errors: &mut Vec<(PathBuf, io::Error)>,
     ) -> Match {
         if rule.excludes(&path) {
-            // Such a glob may not have been meant for the files of another directory.
-            if rule.excludes_name_of_target(&path) {
-                self.warn(&path, "skipped: it links to a file with an excluded name");
+            // The user may not know that an exclusion also applies to links.
+            if !rule.excludes_path(&path) {
+                self.warn(
+                    &path,
+                    "skipped: it links to an excluded file; to ship it, narrow --exclude",
+                );
             }
             return Match::Excluded;
         }

@@ -52,13 +52,8 @@ impl Rule {
             && symlinks::follow(path, path).iter().any(|it| self.excludes_path(it))
     }
 
-    /// Returns whether `path` is excluded by the file name of its target, and not by its own path.
-    pub(crate) fn excludes_name_of_target(&self, path: &Path) -> bool {
-        !self.excludes_path(path)
-            && symlinks::follow(path, path).iter().any(|it| self.excludes_name(it))
-    }
-
-    fn excludes_path(&self, path: &Path) -> bool {
+    /// Returns whether an `exclude` glob matches `path` itself, wherever it leads.
+    pub(crate) fn excludes_path(&self, path: &Path) -> bool {
         self.excludes_name(path) || self.excludes_directory(path)
     }
 

@@ -446,7 +446,7 @@ fn an_exclusion_applies_to_every_path_behind_a_symlink() {
         rig.append("links/shop.log", "public\n");
 
         assert_ships(&mut rig, "public\n");
-        assert_eq!(rig.warnings.contains("excluded name"), exclude == "secret.log");
+        assert_warns(&rig, "links/vault.log: skipped: it links to an excluded file");
     }
 }
 
@@ -472,6 +472,7 @@ fn a_new_exclusion_stops_a_file_in_a_linked_directory() {
     rig.section += "exclude = '~/real/*.log'";
     rig.append("real/app.log", "after\n");
     assert_ships(&mut rig, "before\n");
+    assert_warns(&rig, "link/app.log: skipped: it links to an excluded file");
 }
 
 #[test]
