@@ -75,6 +75,8 @@ pub(crate) struct Tailer {
     /// What must be committed before the shutdown is complete. `None` until the scan at shutdown.
     goals: Option<Goals>,
     coverage: Coverage,
+    /// The first checkpoint number that was unused when all directories were last listed.
+    first_new: u32,
     store_problem: Option<String>,
     /// The generations whose last read failed, with the reason.
     read_failures: BTreeMap<u32, String>,
@@ -129,6 +131,7 @@ impl Tailer {
     ) -> Self {
         Self {
             control,
+            first_new: table.next_number(),
             coverage: Coverage::resume(table.read_time),
             table,
             store,
@@ -452,10 +455,14 @@ impl Tailer {
             return;
         }
         if let Some(since) = self.coverage.on_listed(listing.unreadable.is_empty())
-            && let Some(dir) = unseen::find(listing, &self.rules, &self.table, since..now.wall)
+            && let Some(dir) =
+                unseen::find(listing, &self.rules, &self.table, since..now.wall, self.first_new)
         {
             let seconds = now.wall.saturating_sub(since).div_ceil(SECOND);
-            self.control.notify(dir, &Notice::Unobserved { seconds });
+            self.control.notify(&dir, &Notice::Unobserved { seconds });
+        }
+        if listing.unreadable.is_empty() {
+            self.first_new = self.table.next_number();
         }
         self.coverage.on_scanned(&self.table, is_conclusive, now);
     }

@@ -2,6 +2,8 @@
 //!
 //! An unchanged directory proves that none has. However, every restart of a pod changes the pods'
 //! directory. After a short time, a change therefore counts only if it removed something unknown.
+//!
+//! A path without wildcards needs no such guess while it has the same file as before.
 
 use std::fs::{self, Metadata};
 use std::ops::Range;
@@ -10,11 +12,11 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
-use crate::tools::sidecar::files::SECOND;
 use crate::tools::sidecar::files::checkpoint::Stamp;
 use crate::tools::sidecar::files::listing::Listing;
 use crate::tools::sidecar::files::rules::Rule;
 use crate::tools::sidecar::files::table::Table;
+use crate::tools::sidecar::files::{SECOND, globs};
 
 /// The longest ordinary restart, which may include the download of an image.
 const RESTART_MAX: u64 = 60 * SECOND;
@@ -23,8 +25,38 @@ const CLEANUP_DELAY_MAX: u64 = 120 * SECOND;
 /// How much older than its directory's modification a new entry can be.
 const CREATION_SLACK: u64 = SECOND / 50;
 
-/// Returns a directory that may have held an unknown file in the time `unobserved`.
-pub(super) fn find<'a>(
+/// Returns a directory that may have held an unknown file in the time `unobserved`. The generations
+/// with numbers from `first_new` on were not known before that time.
+pub(super) fn find(
+    listing: &Listing,
+    rules: &[Arc<Rule>],
+    table: &Table,
+    unobserved: Range<u64>,
+    first_new: u32,
+) -> Option<PathBuf> {
+    let mut doubtful = rules.to_vec();
+    doubtful.retain(|rule| !has_same_file(rule, table, first_new));
+    if doubtful.len() == rules.len() {
+        return changed_directory(listing, rules, table, unobserved).cloned();
+    }
+
+    // A listing does not say which rule has reached a directory.
+    let listing = Listing::scan(&doubtful, table, false);
+    changed_directory(&listing, &doubtful, table, unobserved).cloned()
+}
+
+/// Returns whether `rule` names one path, which still has a generation from before `first_new`.
+fn has_same_file(rule: &Rule, table: &Table, first_new: u32) -> bool {
+    let path = rule.pattern.as_str();
+    if globs::has_wildcard(path) {
+        return false;
+    }
+
+    let mut older = table.at(Path::new(path)).filter(|known| known.saved.number < first_new);
+    older.any(|known| known.location.is_some() && !known.is_rotated)
+}
+
+fn changed_directory<'a>(
     listing: &'a Listing,
     rules: &[Arc<Rule>],
     table: &Table,

@@ -95,6 +95,34 @@ fn a_short_absence_is_a_pause_if_something_unknown_was_removed() {
 }
 
 #[test]
+fn other_files_raise_no_doubt_about_a_literal_path_that_has_the_same_file() {
+    for (glob, text, is_rotated, is_doubtful) in [
+        ("app.log", LINE, false, false),
+        ("app.log", "", false, false),
+        ("{app.log,other/*.log}", LINE, false, false),
+        ("app.log", LINE, true, true),
+        ("{app.log,absent.log}", LINE, false, true),
+        ("{app.log,*.out}", LINE, false, true),
+    ] {
+        let mut rig = Rig::new(glob, "");
+        rig.append("app.log", text);
+        rig.append("other/web.log", LINE);
+        rig.touch(&File::open(rig.path("other")).unwrap());
+        rig.start();
+        rig.run(12);
+        stop(&mut rig);
+
+        if is_rotated {
+            rig.rename("app.log", "app.log.1");
+        }
+        rig.append("app.log", "later\n");
+        rig.append("notes.txt", "unrelated\n");
+        let away = restart(&mut rig, 65);
+        assert_eq!(is_doubted(&rig, away), is_doubtful, "{glob} {text:?} {is_rotated}");
+    }
+}
+
+#[test]
 fn a_frozen_source_is_absent() {
     let mut rig = node();
     rig.append("shop_job_4/app/0.log", LINE);
