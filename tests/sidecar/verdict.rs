@@ -6,7 +6,7 @@ use std::os::unix::fs::PermissionsExt;
 
 use crate::Host;
 use crate::shutdown::start_without_access;
-use crate::support::{test_env, wait};
+use crate::support::{reserved_address, test_env, wait};
 
 /// Returns whether `verify --strict` passes, and its last line.
 pub fn verdict(host: &Host) -> (bool, String) {
@@ -38,6 +38,30 @@ fn a_restart_is_complete_but_a_pod_that_goes_meanwhile_is_unknown() {
     host.stop();
     let (passes, line) = verdict(&host);
     assert!(!passes && line.contains("UNKNOWN") && !line.contains("LOST"), "{line}");
+}
+
+#[test]
+fn a_killed_container_is_complete_if_its_successor_reads_all_input_again() {
+    let listener = format!("--http={}", reserved_address());
+    for (flag, is_complete) in
+        [("--set=spool.sync=batch", true), ("--set=spool.sync=none", false), (&listener, false)]
+    {
+        let mut host = Host::new();
+        let arguments = ["--start=beginning", "--tail", &host.pattern(), flag];
+        fs::write(host.log("a.log"), "first\n").unwrap();
+        host.start(&arguments);
+        host.record("first");
+        host.signal("-KILL");
+        host.sidecar.take().unwrap().wait().unwrap();
+        fs::remove_dir_all(host.env.ring_dir()).unwrap();
+
+        fs::write(host.log("a.log"), "first\nsecond\n").unwrap();
+        host.start(&arguments);
+        host.record("second");
+        host.stop();
+        let (passes, line) = verdict(&host);
+        assert_eq!(passes, is_complete, "{flag}: {line}");
+    }
 }
 
 /// Has `rotate` put the line "missed" into `a.log.1` between two runs, and makes that unreadable.

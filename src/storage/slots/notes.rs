@@ -10,6 +10,7 @@
 //! | `erased` | The slot was restored from its backlog marker, or its `slot` file was empty. |
 //! | `discarded` | It has only a discarded backlog's loss reports, which any destination takes. |
 //! | `rings` | The client has not closed, and recovery has not read the arena. |
+//! | `rereads` | The next run reads again all input that has not reached the spool. |
 //! | `pending START END` | Covers the spooled records neither delivered nor reported as lost. |
 //! | `settings QUERY` | How the writer encoded its records. |
 //! | `program CHECKSUM NAME` | The program of a client without a `name`. |
@@ -40,6 +41,7 @@ const ADOPTED: &str = "adopted";
 const DISCARDED: &str = "discarded";
 const ERASED: &str = "erased";
 const OPEN_RINGS: &str = "rings";
+const REREADS: &str = "rereads";
 const PENDING_PREFIX: &str = "pending ";
 const SETTINGS_PREFIX: &str = "settings ";
 const PROGRAM_PREFIX: &str = "program ";
@@ -64,6 +66,8 @@ pub(crate) struct Notes {
     /// Whether the rings may hold records that the spool lacks. That ends when the client closes,
     /// or when recovery has read them.
     pub(super) has_open_rings: bool,
+    /// Whether the next run reads again all input that has not reached the spool.
+    pub(super) rereads_input: bool,
     /// Covers the spooled records that were neither delivered nor reported as lost.
     pub(super) pending: Range<u64>,
     /// The settings with which that process encoded its records (see `config::writer_settings`).
@@ -114,6 +118,7 @@ impl Notes {
             is_erased: has(ERASED) || is_blank,
             is_discarded: has(DISCARDED),
             has_open_rings: has(OPEN_RINGS) || is_unclosed,
+            rereads_input: has(REREADS),
             pending: values(PENDING_PREFIX).find_map(parse_range).unwrap_or(0..0),
             program: values(PROGRAM_PREFIX).find_map(Program::parse),
             beside: values(BESIDE_PREFIX).filter_map(Destination::parse).collect(),
@@ -186,6 +191,9 @@ impl fmt::Display for Notes {
         if self.has_open_rings {
             writeln!(f, "{OPEN_RINGS}")?;
         }
+        if self.rereads_input {
+            writeln!(f, "{REREADS}")?;
+        }
         if self.pending.end > 0 {
             writeln!(f, "{PENDING_PREFIX}{} {}", self.pending.start, self.pending.end)?;
         }
@@ -220,7 +228,7 @@ mod tests {
 
     #[test]
     fn golden_lines_are_read_and_written() {
-        let lines = "adopted\nerased\ndiscarded\nrings\npending 4 9\nsettings format=text\n\
+        let lines = "adopted\nerased\ndiscarded\nrings\nrereads\npending 4 9\nsettings format=text\n\
             program 0123abcd shop.py\nurl kafka://a:1/t\n\
             beside receivers://srv=file:///a.log\nbeside kafka://b:1\n";
         assert_eq!(read("1 2 3 4", &format!("later\n{lines}url torn")).to_string(), lines);

@@ -94,6 +94,11 @@ impl Slot {
         self.notes.settings.as_deref()
     }
 
+    /// Returns whether the next run reads again all input that has not reached the spool.
+    pub(crate) fn rereads_input(&self) -> bool {
+        self.notes.rereads_input
+    }
+
     /// Returns the `name` of the client whose slot this is.
     pub(crate) fn client_name(&self) -> String {
         let name = self.application_dir().file_name().and_then(|it| it.to_str()).unwrap_or("");

@@ -79,6 +79,7 @@ impl SlotDirs {
         slot_dirs.notes.program = slot_dirs.searcher.program.clone();
         slot_dirs.notes.settings = Some(writer_settings::encode(settings));
         slot_dirs.notes.has_open_rings = true;
+        slot_dirs.notes.rereads_input = settings.client.rereads_input;
         slot_dirs.of_destination(settings)
     }
 

@@ -1,7 +1,8 @@
 //! Finds out the end of an orphan's instance, and notes it in the slot.
 //!
 //! Only the rings show that the spool has every accepted record. The note is therefore saved before
-//! they are removed, and a slot that has neither has an unknown end.
+//! they are removed, and a slot that has neither has an unknown end. The exception is a sidecar
+//! without listeners: what its spool lacks is still in its files or the journal.
 
 use crate::batch::origin::Origin;
 use crate::outputs::transport::host;
@@ -17,10 +18,17 @@ pub(super) fn noted_records(slot: &Slot) -> Option<u64> {
 }
 
 /// Returns the end of an orphan that has no readable arena.
-pub(super) fn without_rings(slot: &Slot) -> Option<End> {
+pub(super) fn without_rings(slot: &Slot, has_whole_spool: bool) -> Option<End> {
     // A relay stores no settings, and its instance has no records of its own.
     let is_of_client = slot.writer_settings().is_some() || slot.is_erased();
-    let end = End::new(slot.instance(), EndKind::Cut, &origin(slot));
+    let mut end = End::new(slot.instance(), EndKind::Cut, &origin(slot));
+
+    // An earlier recovery may have seen damage that no longer shows.
+    let was_cut = slot.ends().iter().any(|it| it.instance == end.instance && it.kind == end.kind);
+    if slot.rereads_input() && has_whole_spool && !slot.is_erased() && !was_cut {
+        end.kind = EndKind::Exact;
+        end.first_ms = created_ms(slot);
+    }
     is_of_client.then_some(End { records: slot.pending().end, ..end })
 }
 
@@ -35,7 +43,7 @@ pub(super) fn of_rings(slot: &Slot, arena: &Arena, destination: usize) -> End {
         return end;
     }
 
-    end.first_ms = slot.created_nanos().map(|nanos| (nanos / 1_000_000).cast_signed());
+    end.first_ms = created_ms(slot);
     refusals::add_to_end(arena, destination, &mut end);
     if arena.is_copy() {
         // The process that owns the original may have kept running.
@@ -60,6 +68,10 @@ pub(super) fn note(slot: &mut Slot, mut end: End, next_record: u64, has_damaged_
         // If this process dies too, the end is then unknown.
         let _only_in_memory = slot.save_notes();
     }
+}
+
+fn created_ms(slot: &Slot) -> Option<i64> {
+    slot.created_nanos().map(|nanos| (nanos / 1_000_000).cast_signed())
 }
 
 fn origin(slot: &Slot) -> String {

@@ -144,7 +144,8 @@ impl OpenOrphan {
 
             let has_begun = next.is_some()
                 || spool.as_ref().is_some_and(|(writer, _)| writer.next_record() > 0);
-            let end = end::without_rings(&slot).filter(|_| has_begun || slot.is_erased());
+            let end =
+                end::without_rings(&slot, next.is_some()).filter(|_| has_begun || slot.is_erased());
             return Ok(Self { slot, spool, rings: None, rings_moved_to: None, journal, end });
         };
 

@@ -75,6 +75,11 @@ impl Pipeline {
         let settings = config.settings()?;
 
         let is_durable = settings.spool.sync == SpoolSync::Batch;
+        // Without syncing, a power failure can leave the checkpoints ahead of the spool.
+        if is_durable && destination.listeners.is_empty() {
+            config.set_rereads_input();
+        }
+
         let record_bytes_max = usize::try_from(settings.ring.record_bytes_max)?;
         let (source, files) = Files::new(record_bytes_max, is_durable);
         let (queue, queue_source) = Queue::new(is_durable);
