@@ -20,21 +20,8 @@ pub(super) struct LossAdvice<'a> {
 impl LossAdvice<'_> {
     /// Returns a message that `count` records were lost, and what to do about it.
     pub(super) fn describe(&self, kind: LossKind, count: u64) -> String {
-        let advice = match kind.reason {
-            LossReason::Dropped(DropReason::Rejected | DropReason::TooLarge) => &self.rejection(),
-            LossReason::Dropped(DropReason::Quota | DropReason::InDoubt) => SPOOL_FULL,
-            LossReason::Dropped(DropReason::Overflow) => {
-                "syslog input found no buffer space; send it with RELP"
-            }
-            LossReason::Dropped(DropReason::Discarded) => "`logdrive drain --discard` was run",
-            LossReason::Dropped(DropReason::Unreadable)
-            | LossReason::Damaged
-            | LossReason::RingTruncated => {
-                "ring or spool files are damaged; check ring.dir and the disk"
-            }
-            LossReason::AtClose => "they were only in memory; check ring.dir and spool.dir",
-            LossReason::Unknown => "the loss reports and `logdrive verify` name the cause",
-        };
+        let advice =
+            if kind.reason.is_rejection() { &self.rejection() } else { for_loss(kind.reason) };
         format!("{}: {advice}", dropped(kind, count))
     }
 
@@ -70,6 +57,27 @@ impl LossAdvice<'_> {
     }
 }
 
+/// Returns the cause of a loss, and what to do about it.
+pub(crate) fn for_loss(reason: LossReason) -> &'static str {
+    match reason {
+        LossReason::Dropped(DropReason::Rejected | DropReason::TooLarge) => {
+            "the destination rejected them; see `logdrive spool --dead-letters`"
+        }
+        LossReason::Dropped(DropReason::Quota | DropReason::InDoubt) => SPOOL_FULL,
+        LossReason::Dropped(DropReason::Overflow) => {
+            "syslog input found no buffer space; send it with RELP"
+        }
+        LossReason::Dropped(DropReason::Discarded) => "`logdrive drain --discard` was run",
+        LossReason::Dropped(DropReason::Unreadable)
+        | LossReason::Damaged
+        | LossReason::RingTruncated => {
+            "ring or spool files are damaged; check ring.dir and the disk"
+        }
+        LossReason::AtClose => "they were only in memory; check ring.dir and spool.dir",
+        LossReason::Unknown => "the loss reports and `logdrive verify` name the cause",
+    }
+}
+
 fn dropped(kind: LossKind, count: u64) -> String {
     let owner = match kind.scope {
         Scope::ThisRun => "",
@@ -80,7 +88,12 @@ fn dropped(kind: LossKind, count: u64) -> String {
 
 /// Returns a message that `count` records were refused, and what to do about it.
 pub(super) fn describe_refusals(reason: &str, count: u64) -> String {
-    let advice = match Refusal::ALL.into_iter().find(|refusal| refusal.name() == reason) {
+    format!("refused {} ({reason}): {}", records(count), for_refusal(reason))
+}
+
+/// Returns the cause of a refusal, and what to do about it.
+pub(crate) fn for_refusal(reason: &str) -> &'static str {
+    match Refusal::ALL.into_iter().find(|refusal| refusal.name() == reason) {
         Some(Refusal::RingFull) => {
             "the ring buffers are full; raise ring.bytes_max or set ring.full=block"
         }
@@ -97,6 +110,5 @@ pub(super) fn describe_refusals(reason: &str, count: u64) -> String {
         }
         // A sidecar's listeners have reasons of their own.
         None => "see the client's metrics",
-    };
-    format!("refused {} ({reason}): {advice}", records(count))
+    }
 }

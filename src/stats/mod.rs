@@ -19,7 +19,7 @@ use crate::stats::problem::Problem;
 use crate::stats::records::RecordCounts;
 use crate::sys::sync::mutex::Mutex;
 
-mod advice;
+pub(crate) mod advice;
 pub(crate) mod blocked;
 mod degradation;
 pub(crate) mod delivery;

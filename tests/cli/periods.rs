@@ -155,6 +155,51 @@ fn watch_serves_the_result_of_each_service() {
 }
 
 #[test]
+fn a_service_without_a_live_run_is_complete_up_to_its_last_end() {
+    let (env, metrics) = (TestEnv::new(), reserved_address());
+    let dirs = [env.receiver_dir(0)];
+    let receiver = ReceiverProcess::start(&dirs[0], &[]);
+    let [early, job, web] =
+        ["name=early", "name=job", "name=web"].map(|it| env.client(&[receiver.address], it));
+    deliver(&web, 1);
+    let [since, until, _] = [early, job, web].map(|client| {
+        deliver(&client, 1);
+        client.close(wait::TIMEOUT).unwrap();
+        now()
+    });
+
+    let of_job = ["--since", &since, "--until", &until, "--name", "job"];
+    let found = assert_verdict(&dirs, &of_job, "complete");
+    let end = found["instances"][0]["last_heard"].as_str().unwrap();
+    assert_eq!(found["complete_until"], end);
+    let line = format!("complete up to {end}: no gaps in the 1 run that reached a receiver");
+    assert_eq!(last_line(&dirs, &of_job), line);
+    let of_all = &of_job[..4];
+    assert_eq!(assert_verdict(&dirs, of_all, "complete")["complete_until"], until);
+
+    let mut command = Command::new(env!("CARGO_BIN_EXE_logdrive"));
+    command.args(["verify", "--watch", "--metrics", &metrics.to_string()]).args(of_all);
+    let _watch = process::Running::start(command.args(&dirs).stdout(Stdio::null()));
+    wait::until("it has a result", || is_ready(metrics) == Some(true));
+    let page = || http_get(metrics, "/", "*/*").unwrap();
+    let row = format!(r#"<tr class="neutral"><td>job</td><td>no run since {end}</td><td>{end}"#);
+    wait::until(&row, || page().contains(&row));
+    assert!(page().contains("<td>early</td><td>no run since") && !page().contains("\"alert\""));
+
+    let samples = http_get(metrics, "/metrics", "*/*").unwrap();
+    let end_ms = logdrive::clock::parse_rfc3339(end.as_bytes()).unwrap() / 1_000_000;
+    for sample in [
+        &format!(r#"complete_timestamp_seconds{{name="job"}} {}"#, end_ms as f64 / 1e3),
+        r#"live_runs{name="early"} 0"#,
+        r#"live_runs{name="job"} 0"#,
+        r#"live_runs{name="web"} 1"#,
+    ] {
+        assert!(samples.contains(&format!("_verify_{sample}\n")), "{sample}: {samples}");
+    }
+    assert!(!samples.contains(r#"verify_runs{name="early"}"#), "{samples}");
+}
+
+#[test]
 fn a_reversed_period_and_an_empty_mount_point_are_errors() {
     let dir = tempfile::tempdir().unwrap();
     for (until, error) in [("2h", "is empty; change --since"), ("1m", "not a receiver's directory")]

@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::net::SocketAddr;
+use std::os::unix::fs::PermissionsExt;
 use std::process::{Command, Stdio};
 
 use serde_json::{Value, json};
@@ -83,6 +84,19 @@ fn a_receiver_that_may_not_be_read_is_not_taken_for_an_empty_one() {
 }
 
 #[test]
+fn a_reader_without_a_login_is_told_to_use_credentials() {
+    let env = TestEnv::new();
+    let users = env.file("users");
+    fs::write(&users, "ada:secret\n").unwrap();
+    fs::set_permissions(&users, fs::Permissions::from_mode(0o600)).unwrap();
+    let flags = ["--sasl-users", users.to_str().unwrap()];
+    let receiver = ReceiverProcess::start(&env.receiver_dir(0), &flags);
+
+    let (code, _, stderr) = cat(&format!("receivers://{}/app", receiver.address));
+    assert!(code == Some(2) && stderr.contains("requires credentials"), "{stderr}");
+}
+
+#[test]
 fn damage_is_not_taken_for_compaction() {
     let (env, address) = (TestEnv::new(), reserved_address());
     let _receiver = start(&env, 0, address);
@@ -125,6 +139,10 @@ fn the_status_page_names_the_hosts_and_receivers_at_fault() {
     {
         assert!(get("/").contains(text), "{text}: {}", get("/"));
     }
+
+    let advice = "Refused (record_too_large): raise record.bytes_max";
+    let printed = String::from_utf8(crate::support::logdrive(&["verify", &url]).stdout).unwrap();
+    assert!(printed.contains(advice) && get("/").contains(advice), "{printed}");
 }
 
 #[test]

@@ -11,6 +11,8 @@ use crate::tools::connection::{Connection, Probe, Result};
 
 /// The size limit of a response. By default, a broker accepts no batch above 100 MiB.
 const RESPONSE_BYTES_MAX: u32 = 128 << 20;
+/// A server that requires SASL closes the connection at the first request that needs a login.
+const CLOSED: &str = "the server closed the connection; check whether it requires credentials";
 
 pub(super) struct Broker {
     connection: Connection,
@@ -96,7 +98,7 @@ impl Broker {
             self.connection.set_timeout(self.timeout);
             let bytes = self.connection.read()?;
             if bytes.is_empty() {
-                return Err("the server closed the connection".into());
+                return Err(CLOSED.into());
             }
             frames.push(&bytes);
             let Some(frame) = frames.next_frame()? else { continue };

@@ -12,13 +12,13 @@ use crate::tools::inspect::account::Account;
 use crate::tools::inspect::expired::Expired;
 use crate::tools::inspect::survey;
 use crate::tools::inspect::timeline::Source as _;
-use crate::tools::inspect::verification::source::{
-    Relevance, Server, Source, Starts, Status, Step, Store,
-};
+use crate::tools::inspect::verification::source::{Relevance, Server, Source, Status, Step, Store};
 use crate::tools::inspect::verification::tally::Tally;
 
 /// The [`Server::name`] of all brokers together.
 pub(crate) const SERVER_NAME: &str = "kafka";
+/// The retention of `watermarks.topic` that the manual asks for: over a day.
+const RETENTION_MS_MIN: i64 = 25 * 3_600_000;
 
 pub(crate) struct Kafka<'a> {
     topics: &'a [Settings],
@@ -45,6 +45,19 @@ impl<'a> Kafka<'a> {
             watermarks: Consumer::new(i64::MAX..=i64::MAX),
             counting: Counting::default(),
         }
+    }
+
+    /// Returns the time before which retention may have removed ends and watermarks.
+    fn ends_removed_before_ms(&self, now_ms: i64) -> Option<i64> {
+        // Compaction keeps the last record of each run.
+        let removed_ms = self.watermarks.removed_before_ms(|it| !it.is_compacted())?;
+
+        // A partition that no client has used for long is empty, which looks like a recent removal.
+        // Another one that reaches back further than is needed shows that retention is not short.
+        if self.watermarks.partitions().any(Partition::has_earlier_records) {
+            return Some(removed_ms.min(now_ms - RETENTION_MS_MIN));
+        }
+        Some(removed_ms)
     }
 
     /// Clients that log to different topics may share the one for their watermarks.
@@ -82,10 +95,10 @@ impl Source for Kafka<'_> {
 
     fn read_ends(
         &mut self,
-        starts: Starts,
+        from_ms: i64,
         visit: &mut dyn FnMut(&End, Relevance),
     ) -> Result<(), SourceError> {
-        list(&mut self.watermarks, &self.watermark_topics, starts.ends_ms)?;
+        list(&mut self.watermarks, &self.watermark_topics, from_ms)?;
 
         // An unreadable statement can only make its run silent.
         let mut scratch = Vec::new();
@@ -115,7 +128,7 @@ impl Source for Kafka<'_> {
         self.records.unread_bytes()
     }
 
-    fn status(&mut self, _expired: &mut Expired, _now_ms: i64) -> Result<Status, SourceError> {
+    fn status(&mut self, _expired: &mut Expired, now_ms: i64) -> Result<Status, SourceError> {
         let partitions = self.records.partitions().count() as u64;
         Ok(Status {
             store: Store::Kafka { partitions, has_watermarks: !self.watermark_topics.is_empty() },
@@ -123,6 +136,7 @@ impl Source for Kafka<'_> {
             has_earlier: self.records.partitions().any(Partition::has_earlier_records),
             removed_before_ms: self.records.removed_before_ms(|_| true),
             compacted_before_ms: self.records.removed_before_ms(Partition::is_compacted),
+            ends_removed_before_ms: self.ends_removed_before_ms(now_ms),
             ..Status::default()
         })
     }

@@ -26,9 +26,7 @@ use crate::tools::inspect::expired::Expired;
 use crate::tools::inspect::scanner::Turn;
 use crate::tools::inspect::timeline::{self, Location, Source as _};
 use crate::tools::inspect::verification::histories::History;
-use crate::tools::inspect::verification::source::{
-    self, Relevance, Server, Starts, Status, Step, Store,
-};
+use crate::tools::inspect::verification::source::{self, Relevance, Server, Status, Step, Store};
 use crate::tools::inspect::verification::tally::Tally;
 
 /// How often a timeline resolves the hosts, and retries those that have failed.
@@ -252,10 +250,10 @@ impl source::Source for Receivers {
 
     fn read_ends(
         &mut self,
-        starts: Starts,
+        from_ms: i64,
         visit: &mut dyn FnMut(&End, Relevance),
     ) -> Result<(), SourceError> {
-        self.for_each(|it| it.read_ends(starts, &mut |end| visit(end, Relevance::Unstated)));
+        self.for_each(|it| it.read_ends(from_ms, &mut |end| visit(end, Relevance::Unstated)));
         Ok(())
     }
 

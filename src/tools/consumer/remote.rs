@@ -14,7 +14,6 @@ use crate::tools::consumer::failure::Failure;
 use crate::tools::consumer::topic::{METADATA_VERSIONS, RECEIVER_RETRY_TIME};
 use crate::tools::inspect::account::{Account, Damage};
 use crate::tools::inspect::expired::Expired;
-use crate::tools::inspect::verification::source::Starts;
 use crate::tools::inspect::verification::{MARGIN_MS, Period};
 
 /// The position after all ends, or all watermarks.
@@ -85,14 +84,13 @@ impl Remote {
     /// Calls `visit` with the ends and watermarks that are new.
     pub(super) fn read_ends(
         &mut self,
-        starts: Starts,
+        from_ms: i64,
         visit: &mut dyn FnMut(&End),
     ) -> Result<(), Failure> {
         let of_ends = Cursor { watermarks: END, ..self.cursor };
-        self.cursor.ends = self.read_after(starts.ends_ms, of_ends, visit)?.ends;
+        self.cursor.ends = self.read_after(from_ms, of_ends, visit)?.ends;
         let of_watermarks = Cursor { ends: END, ..self.cursor };
-        self.cursor.watermarks =
-            self.read_after(starts.watermarks_ms, of_watermarks, visit)?.watermarks;
+        self.cursor.watermarks = self.read_after(from_ms, of_watermarks, visit)?.watermarks;
         Ok(())
     }
 

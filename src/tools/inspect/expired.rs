@@ -15,7 +15,7 @@ use crate::storage::segments::{Deleted, RecordRanges};
 use crate::tools::inspect::ranges::Ranges;
 
 /// A running client has sent a watermark within this time.
-pub(super) const WATERMARK_AGE_MS: i64 = 2 * WATERMARK_INTERVAL.as_millis() as i64;
+const WATERMARK_AGE_MS: i64 = 2 * WATERMARK_INTERVAL.as_millis() as i64;
 
 #[derive(Default)]
 pub(crate) struct Expired {

@@ -106,7 +106,11 @@ fn serve(id: i32, mut stream: TcpStream, state: &Mutex<State>) -> io::Result<()>
 impl State {
     /// Returns a partition of the topic `logs`.
     pub fn log(&mut self, partition: usize) -> &mut Log {
-        &mut self.topics.get_mut("logs").unwrap()[partition]
+        self.log_of("logs", partition)
+    }
+
+    pub fn log_of(&mut self, topic: &str, partition: usize) -> &mut Log {
+        &mut self.topics.get_mut(topic).unwrap()[partition]
     }
 
     fn respond(&mut self, id: i32, reader: &mut Reader<'_>) -> Vec<u8> {

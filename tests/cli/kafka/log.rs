@@ -69,8 +69,12 @@ impl Batch {
 
     /// Says that run 1, which logs to `topics`, has logged `records` by `minute`.
     pub fn watermark(records: u64, minute: u64, topics: &str) -> Self {
+        Self::watermark_of(1, records, minute, topics)
+    }
+
+    pub fn watermark_of(run: u8, records: u64, minute: u64, topics: &str) -> Self {
         let [first_ms, timestamp_ms] = [0, minute].map(time_ms);
-        let run = "01".repeat(16);
+        let run = format!("{run:02x}").repeat(16);
         let text = format!("{run} open {records} - shop web1 {first_ms} {timestamp_ms} -");
         let line = format!("{:08x} {text}", crc32c(text.as_bytes()));
         let headers = std::iter::once((&b"topics"[..], Some(topics.as_bytes())));

@@ -2,11 +2,12 @@
 
 use std::process::{Command, Stdio};
 
+use logdrive::clock::Clock;
 use serde_json::{Value, json};
 
 use crate::kafka::cat::sixty_records;
 use crate::kafka::cluster::Cluster;
-use crate::kafka::log::{Batch, CONTROL, TRANSACTIONAL, time};
+use crate::kafka::log::{Batch, CONTROL, TRANSACTIONAL, time, time_ms};
 use crate::support::process::{Running, logdrive_on_terminal};
 use crate::support::{BatchSpec, http_get, reserved_address, wait};
 
@@ -192,6 +193,80 @@ fn watermarks_tell_a_silent_run_from_an_idle_one_and_from_a_lost_tail() {
     assert_eq!(verify(5, 5, [100, 110])["verdict"], "unknown");
     assert_eq!(verify(5, 111, [100, 110])["verdict"], "complete");
     assert_eq!(verify(9, 121, [115, 120])["missing"], 4);
+}
+
+/// Returns the exit code of `--strict` and the last line, with the topic of watermarks.
+fn strict_verdict(cluster: &Cluster, [since, until]: [u64; 2]) -> (i32, String) {
+    let arguments = ["--strict", "--since", &time(since), "--until", &time(until)];
+    let output = cluster.run("verify", "logs?watermarks.topic=marks", &arguments);
+    (output.code, output.stdout.lines().last().unwrap().to_owned())
+}
+
+#[test]
+fn expired_watermarks_neither_clear_a_run_nor_make_it_silent() {
+    let cluster = Cluster::start(vec![vec![Batch::of(0..5)]]);
+    let of_live_run = Batch::watermark_of(2, 0, 30, "logs");
+    cluster.add_partition("marks", vec![Batch::watermark(5, 5, "logs"), of_live_run]);
+    assert!(strict_verdict(&cluster, [20, 25]).1.contains("1 of 2 runs fell silent"));
+
+    cluster.state().log_of("marks", 0).start = 1;
+    let unknown = "UNKNOWN: records may be missing; the end of 1 run cannot be checked, because \
+        watermarks have expired";
+    assert_eq!(strict_verdict(&cluster, [0, 25]), (1, unknown.to_owned()));
+    let (_, line) = strict_verdict(&cluster, [20, 25]);
+    assert!(line.ends_with("have expired, which may hide a hung run"), "{line}");
+
+    // A watermark in another partition has outlasted what may have been the end.
+    cluster.add_partition("marks", vec![Batch::watermark(4, 4, "logs")]);
+    assert_eq!(strict_verdict(&cluster, [20, 25]), (1, unknown.to_owned()));
+}
+
+#[test]
+fn an_unused_partition_of_a_long_topic_of_watermarks_excuses_no_silence() {
+    let now = ((Clock::start().wall_nanos() / 1_000_000) - time_ms(0).cast_unsigned()) / 60_000;
+    let cluster = Cluster::start(vec![Vec::new()]);
+    let marks = [1, 2, 3, now - 10].map(|minute| Batch::watermark(0, minute, "logs"));
+    cluster.add_partition("marks", marks.into());
+    cluster.add_partition("marks", vec![Batch::watermark(0, 0, "logs")]);
+    cluster.state().log_of("marks", 1).start = 1;
+
+    let (_, line) = strict_verdict(&cluster, [now - 20, now - 1]);
+    assert!(line.ends_with(&format!("fell silent at {}", time(now - 10))), "{line}");
+}
+
+#[test]
+fn a_job_without_watermarks_does_not_make_another_service_unknown() {
+    let cluster = Cluster::start(vec![vec![Batch::of(0..5)]]);
+    let found = with_watermarks(&cluster, vec![Batch::watermark_of(2, 0, 11, "logs")], [0, 10]);
+    assert_eq!(found["verdict"], "complete", "{found}");
+    assert_eq!([&found["silent"], &found["unknown_tails"]], [0, 1]);
+}
+
+#[test]
+fn an_outage_of_kafka_is_named() {
+    let cluster = Cluster::start(vec![vec![Batch::of(0..5)]]);
+    let marks = [5, 9].map(|minute| Batch::watermark(5, minute, "logs"));
+    let found = with_watermarks(&cluster, marks.into(), [0, 8]);
+    let outage = json!({"since": time(5), "until": time(9), "kind": "watermarks_missed"});
+    assert_eq!(found["downtimes"], json!([outage]));
+
+    let (code, line) = strict_verdict(&cluster, [0, 8]);
+    let text = format!("in an outage from {} to {}", time(5), time(9));
+    assert!(code == 0 && line.ends_with(&text), "{line}");
+}
+
+#[test]
+fn the_advised_flag_dismisses_a_silent_run() {
+    let cluster = Cluster::start(vec![vec![Batch::of(0..5)]]);
+    cluster.add_partition("marks", vec![Batch::watermark(5, 5, "logs")]);
+    let topic = "logs?watermarks.topic=marks";
+    let arguments = ["--strict", "--since", &time(20), "--until", &time(25)];
+    let output = cluster.run("verify", topic, &arguments);
+    assert_eq!(output.code, 1);
+
+    let run = output.stdout.split_once("--expect ").unwrap().1.lines().next().unwrap();
+    let output = cluster.run("verify", topic, &[&arguments[..], &["--expect", run]].concat());
+    assert!(output.code == 0 && !output.stdout.contains("outage"), "{output:?}");
 }
 
 #[test]

@@ -4,9 +4,11 @@ use crate::tools::cli::metrics::plot::escaped;
 
 const ROWS_MAX: usize = 500;
 
-#[derive(Clone)]
+#[derive(Clone, Default)]
 pub(crate) struct Table {
     pub caption: String,
+    /// Paragraphs that concern all rows.
+    pub notes: Vec<String>,
     pub head: &'static [&'static str],
     /// The most important ones come first.
     pub rows: Vec<Row>,
@@ -17,11 +19,16 @@ pub(crate) struct Row {
     /// The class in the style sheet: `up`, `neutral`, `degraded` or `down`.
     pub class: &'static str,
     pub cells: Vec<String>,
+    /// The titles and texts of paragraphs below the cells.
+    pub details: Vec<(String, String)>,
 }
 
 impl Table {
     pub(super) fn html(&self) -> String {
         let mut html = format!("<h2>{}</h2>", escaped(&self.caption));
+        for note in &self.notes {
+            html += &format!("<p class=\"note\">{}</p>", escaped(note));
+        }
         if self.rows.is_empty() {
             return html;
         }
@@ -37,6 +44,16 @@ impl Table {
                 html += &format!("<td>{}</td>", escaped(cell));
             }
             html += "</tr>";
+
+            for (title, text) in &row.details {
+                html += &format!(
+                    "<tr class=\"{} detail\"><td></td><td colspan=\"{}\"><b>{}</b>\n{}</td></tr>",
+                    row.class,
+                    self.head.len() - 1,
+                    escaped(title),
+                    escaped(text)
+                );
+            }
         }
         html += "</table>";
 

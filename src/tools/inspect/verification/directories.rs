@@ -16,7 +16,7 @@ use crate::tools::inspect::expired::Expired;
 use crate::tools::inspect::scanner::{ScannedFile, Scanner};
 use crate::tools::inspect::verification::histories::History;
 use crate::tools::inspect::verification::segment_check::SegmentCheck;
-use crate::tools::inspect::verification::source::{Relevance, Source, Starts, Status, Step};
+use crate::tools::inspect::verification::source::{Relevance, Source, Status, Step};
 use crate::tools::inspect::verification::tally::{Place, Tally};
 use crate::tools::inspect::verification::{MARGIN_MS, collisions};
 
@@ -80,14 +80,14 @@ impl Source for Directories<'_> {
 
     fn read_ends(
         &mut self,
-        starts: Starts,
+        from_ms: i64,
         visit: &mut dyn FnMut(&End, Relevance),
     ) -> Result<(), SourceError> {
         let visit = &mut |end: End| visit(&end, Relevance::Unstated);
         for (dir, positions) in self.dirs.iter().zip(&mut self.positions) {
-            for (files, position, from_ms) in [
-                (EndFiles::ends(dir), &mut positions.ends, starts.ends_ms),
-                (EndFiles::watermarks(dir), &mut positions.watermarks, starts.watermarks_ms),
+            for (files, position) in [
+                (EndFiles::ends(dir), &mut positions.ends),
+                (EndFiles::watermarks(dir), &mut positions.watermarks),
             ] {
                 let mut has_more = true;
                 while has_more {

@@ -1,15 +1,16 @@
 //! Selects the instances to check, and reaches the verdict.
 
-use std::collections::BTreeSet;
-use std::ops::Range;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::tools::inspect::account::{Account, InstanceAccount};
+use crate::tools::inspect::verification::counts::Counts;
+use crate::tools::inspect::verification::outages::Outage;
 use crate::tools::inspect::verification::pauses::Pause;
 use crate::tools::inspect::verification::profile::{Ending, Profile};
 use crate::tools::inspect::verification::source::{Server, Store};
 use crate::tools::inspect::verification::{Judgement, Period};
 
-/// The answer to "was anything lost?". The first variant that applies is the verdict.
+/// The answer to "was anything lost?". The worst finding decides.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[cfg_attr(feature = "cli", derive(serde::Serialize), serde(rename_all = "snake_case"))]
 pub(crate) enum Verdict {
@@ -30,8 +31,16 @@ pub(crate) struct Findings {
     pub(crate) period: Period,
     /// The time before which retention keeps records from being checked, if it does.
     pub(crate) expired_ms: Option<i64>,
-    /// When all receivers were down, as far as that limits the verdict.
-    pub(crate) downtimes: Vec<Range<i64>>,
+    /// The time before which retention may hide a silent run that would otherwise count.
+    pub(crate) watermarks_expired_ms: Option<i64>,
+    /// The outages that limit the verdict.
+    pub(crate) outages: Vec<Outage>,
+    pub(crate) new_receivers: Vec<String>,
+    /// The name that was asked for.
+    name: Option<String>,
+    pub(crate) totals: Counts,
+    /// The counts of each name, including those whose runs have all ended before the period.
+    pub(crate) services: BTreeMap<String, Counts>,
     pub(crate) pauses: Vec<Pause>,
     /// It has only the selected instances.
     pub(crate) account: Account,
@@ -46,31 +55,37 @@ pub(crate) struct Findings {
 impl Findings {
     /// Keeps the instances that have `name`, or may have it. Damage may concern any name.
     pub(crate) fn new(judgement: Judgement, name: Option<&str>) -> Self {
-        let Judgement {
-            store,
-            servers,
-            period,
-            expired_ms,
-            mut downtimes,
-            mut pauses,
-            mut account,
-            profiles: all,
-        } = judgement;
+        let Judgement { period, mut outages, mut pauses, mut account, .. } = judgement;
 
-        let since_ms = expired_ms.unwrap_or(period.since_ms);
-        downtimes.retain(|times| times.end > since_ms && times.start < period.until_ms);
-        // Without a period, the verdict ends where the directories do.
-        downtimes.retain(|times| times.end < i64::MAX || !period.is_all_time());
+        let since_ms = judgement.expired_ms.unwrap_or(period.since_ms);
+        outages.retain(|it| it.times.end > since_ms && it.times.start < period.until_ms);
+        // Without a period, the verdict ends where the stored data does.
+        outages.retain(|it| !it.is_ongoing() || !period.is_all_time());
         pauses.retain(|it| it.until_ms.is_none_or(|until_ms| until_ms >= since_ms));
         pauses.retain(|it| name.is_none_or(|name| it.name == name));
 
+        let all = judgement.profiles;
         let has_name = !pauses.is_empty()
             || name.is_none_or(|name| all.iter().any(|profile| profile.name == name));
+
+        let mut totals = Counts::default();
+        let mut services = BTreeMap::<_, Counts>::new();
+        for (service, end_ms) in judgement.earlier_ends {
+            if name.is_none_or(|name| service == name) {
+                services.entry(service).or_default().heard_ms = Some(end_ms);
+            }
+        }
+        for pause in &pauses {
+            totals.add_pause(pause);
+            services.entry(pause.name.clone()).or_default().add_pause(pause);
+        }
 
         let mut profiles = Vec::new();
         let mut other_names = BTreeSet::new();
         for (instance, profile) in std::mem::take(&mut account.instances).into_iter().zip(all) {
             if profile.may_be_named(name) {
+                totals.add_run(&instance, &profile);
+                services.entry(profile.name.clone()).or_default().add_run(&instance, &profile);
                 account.instances.push(instance);
                 profiles.push(profile);
             } else {
@@ -79,11 +94,16 @@ impl Findings {
         }
 
         Self {
-            store,
-            servers,
+            store: judgement.store,
+            servers: judgement.servers,
             period,
-            expired_ms,
-            downtimes,
+            expired_ms: judgement.expired_ms,
+            watermarks_expired_ms: judgement.watermarks_expired_ms,
+            outages,
+            new_receivers: judgement.new_receivers,
+            name: name.map(str::to_owned),
+            totals,
+            services,
             pauses,
             account,
             profiles,
@@ -114,7 +134,7 @@ impl Findings {
     }
 
     /// Returns whether damage or an unread receiver may hide a run of any name.
-    pub(crate) fn may_lack_runs(&self) -> bool {
+    fn may_lack_runs(&self) -> bool {
         self.is_partial() || !self.account.damaged.is_empty()
     }
 
@@ -128,40 +148,31 @@ impl Findings {
             || self.account.foreign_batches > 0
     }
 
-    pub(crate) fn silent(&self) -> u64 {
-        self.profiles.iter().filter(|profile| profile.is_silent).count() as u64
-    }
-
     pub(crate) fn is_kafka(&self) -> bool {
         self.store.is_kafka()
     }
 
-    pub(crate) fn unknown_tails(&self) -> u64 {
-        self.profiles.iter().filter(|profile| profile.has_unknown_tail).count() as u64
-    }
-
-    pub(crate) fn unchecked(&self) -> u64 {
-        self.profiles.iter().map(|profile| profile.unchecked).fold(0, u64::saturating_add)
-    }
-
-    pub(crate) fn lost_earlier(&self) -> u64 {
-        self.profiles.iter().map(|profile| profile.lost_earlier).fold(0, u64::saturating_add)
+    /// Returns the end of the period, or the last end if no run is live by then.
+    pub(crate) fn covered_until_ms(&self) -> i64 {
+        // A run without a name does not show that the service in question is running.
+        let named = self.name.as_ref().and_then(|name| self.services.get(name));
+        named.unwrap_or(&self.totals).no_run_since_ms().unwrap_or(self.period.until_ms)
     }
 
     /// Returns the time up to which all runs are complete, if there is one in the period.
     pub(crate) fn complete_until_ms(&self) -> Option<i64> {
-        let of_runs = self.profiles.iter().map(|profile| profile.complete_until_ms);
-        let until_ms = of_runs.chain(self.pauses.iter().map(|pause| pause.since_ms)).min()?;
+        let until_ms = self.totals.complete_until_ms(self.period).min(self.covered_until_ms());
         let is_known = !self.period.is_all_time() && self.has_name && !self.may_lack_runs();
         (is_known && until_ms > self.period.since_ms).then_some(until_ms)
     }
 
-    pub(crate) fn refused(&self) -> u64 {
-        self.profiles.iter().map(Profile::refused_total).fold(0, u64::saturating_add)
-    }
-
-    pub(crate) fn beyond(&self) -> u64 {
-        self.account.instances.iter().map(|of| of.beyond).fold(0, u64::saturating_add)
+    /// Returns the time up to which one of the `services` is complete.
+    pub(crate) fn complete_until_ms_of(&self, service: &Counts) -> i64 {
+        let until_ms = service.complete_until_ms(self.period);
+        if self.may_lack_runs() || self.has_faults_without_name() {
+            return until_ms.min(self.period.since_ms);
+        }
+        until_ms
     }
 
     pub(crate) fn unknown_ends(&self) -> u64 {
@@ -169,18 +180,41 @@ impl Findings {
     }
 
     pub(crate) fn verdict(&self) -> Verdict {
-        let account = &self.account;
-        if account.missing() > 0 || self.beyond() > 0 || !account.damaged.is_empty() {
+        let verdict = self.verdict_by(&self.totals);
+        let is_empty = match verdict {
+            Verdict::Incomplete | Verdict::Lost | Verdict::Empty => false,
+            // An unread receiver may have the name.
+            Verdict::Unknown => !self.has_name && !self.is_partial(),
+            Verdict::Complete => !self.has_name || !self.has_data(),
+        };
+        if is_empty { Verdict::Empty } else { verdict }
+    }
+
+    /// Returns the verdict for one of the `services`.
+    pub(crate) fn verdict_of(&self, service: &Counts) -> Verdict {
+        let verdict = self.verdict_by(service);
+        if verdict == Verdict::Complete && self.has_faults_without_name() {
+            return Verdict::Unknown;
+        }
+        verdict
+    }
+
+    /// Returns whether a run is at fault whose name may have expired with its watermarks.
+    fn has_faults_without_name(&self) -> bool {
+        let Some(unnamed) = self.services.get("") else { return false };
+        let is_good = matches!(self.verdict_by(unnamed), Verdict::Complete | Verdict::Empty);
+        self.watermarks_expired_ms.is_some() && !is_good
+    }
+
+    fn verdict_by(&self, counts: &Counts) -> Verdict {
+        let doubts = [counts.pauses, counts.silent(), counts.expired_tails, counts.unchecked];
+        if counts.missing > 0 || counts.beyond > 0 || !self.account.damaged.is_empty() {
             Verdict::Incomplete
-        } else if account.lost() > 0 || self.refused() > 0 {
+        } else if counts.lost > 0 || counts.refused > 0 {
             Verdict::Lost
-        } else if self.is_partial() || !self.pauses.is_empty() {
+        } else if self.is_partial() || doubts.iter().any(|count| *count > 0) {
             Verdict::Unknown
-        } else if !self.has_name || account.instances.is_empty() {
-            Verdict::Empty
-        } else if self.silent() > 0 || self.unchecked() > 0 {
-            Verdict::Unknown
-        } else if !self.has_data() {
+        } else if counts.runs == 0 {
             Verdict::Empty
         } else {
             Verdict::Complete

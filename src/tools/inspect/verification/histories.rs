@@ -6,6 +6,7 @@
 use std::ops::Range;
 
 use crate::primitives::clock::UtcMillis;
+use crate::tools::inspect::verification::MARGIN_MS;
 use crate::tools::inspect::verification::source::{Server, Status};
 
 /// The most directories that are remembered although they are absent.
@@ -21,11 +22,25 @@ pub(crate) struct History {
 }
 
 impl History {
+    fn created_ms(&self) -> Option<i64> {
+        self.uptime.first().map(|times| times.start)
+    }
+
     /// The oldest times are discarded eventually, and a power failure can take the latest.
     fn continues(&self, earlier: &Self) -> bool {
         let mut known = earlier.uptime.first().into_iter().chain(earlier.uptime.last());
         known.any(|known| self.uptime.iter().any(|times| times.start == known.start))
     }
+}
+
+/// Returns the receivers that began with an empty directory after `since_ms`, and well after the
+/// oldest one. They were either added or wiped.
+pub(super) fn new_receivers(histories: &[History], since_ms: i64) -> Vec<String> {
+    let oldest_ms = histories.iter().filter_map(History::created_ms).min().unwrap_or(since_ms);
+    let new_ms = since_ms.max(oldest_ms.saturating_add(MARGIN_MS));
+
+    let new = histories.iter().filter(|it| super::is_since(it.created_ms(), new_ms));
+    new.map(|history| history.name.clone()).collect()
 }
 
 struct Seen {
@@ -56,7 +71,7 @@ impl Histories {
             seen.is_gone = true;
             let successor = status.histories.iter().find(|it| it.number == seen.history.number);
             if let Some(successor) = successor {
-                let started_ms = successor.uptime.first().map_or(now_ms, |times| times.start);
+                let started_ms = successor.created_ms().unwrap_or(now_ms);
                 seen.until_ms = seen.until_ms.max(started_ms);
             }
         }

@@ -1,4 +1,5 @@
-//! Collects what was found of one instance, and judges it for a period.
+//! Collects what was found of one instance, and judges it for a period. The parent module has a
+//! worked example.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -11,15 +12,17 @@ use crate::primitives::refused::Refused;
 use crate::tools::inspect::account::InstanceAccount;
 use crate::tools::inspect::ranges::{self, Ranges};
 use crate::tools::inspect::stretches::{Stretch, Stretches};
+use crate::tools::inspect::verification::ends::{self, Count, InstanceEnds};
 use crate::tools::inspect::verification::grid::Grid;
-use crate::tools::inspect::verification::losses::Losses;
-use crate::tools::inspect::verification::profile::{Ending, GapStart, Profile};
+use crate::tools::inspect::verification::losses::ReportedLosses;
+use crate::tools::inspect::verification::profile::{Ending, GapStart, Profile, Tail};
 use crate::tools::inspect::verification::refusals::Refusals;
 use crate::tools::inspect::verification::series::{Series, Summary};
 use crate::tools::inspect::verification::source::Relevance;
 use crate::tools::inspect::verification::span::Span;
-use crate::tools::inspect::verification::statements::{self, Count, Statements};
-use crate::tools::inspect::verification::{Period, Scope, TOLERANCE_MS, earliest};
+use crate::tools::inspect::verification::{
+    Period, Scope, TOLERANCE_MS, earliest, is_after, is_since,
+};
 
 /// The records whose timestamps are in one interval.
 #[derive(Clone, Copy)]
@@ -48,7 +51,7 @@ pub(super) struct InstanceTally {
     /// The record numbers of its reports of refused log calls.
     pub refusal_reports: BTreeSet<u64>,
     refusals: Refusals,
-    statements: Statements,
+    ends: InstanceEnds,
     relevance: Relevance,
     received: Stretches,
     /// The numbers that were found again, once for each time.
@@ -56,7 +59,7 @@ pub(super) struct InstanceTally {
     /// How many of those ranges were found before the period last advanced.
     old_repeated: usize,
     dates: Series<Dated>,
-    losses: Losses,
+    losses: ReportedLosses,
     /// The times of the first and of the last end, watermark or report that concerns it.
     first_mentioned_ms: Option<i64>,
     mentioned_ms: Option<i64>,
@@ -82,9 +85,9 @@ impl InstanceTally {
             self.host.clone_from(&end.host);
         }
 
-        self.note_mention(statements::time_of(end));
+        self.note_mention(ends::time_of(end));
         self.relevance = self.relevance.max(relevance);
-        self.statements.add(end, grid);
+        self.ends.add(end, grid);
         self.refusals.add_end(end, grid);
     }
 
@@ -98,7 +101,7 @@ impl InstanceTally {
         self.relevance = Relevance::TheseTopics;
         let latest_ms = stored_ms.saturating_add(TOLERANCE_MS);
         self.is_ahead |=
-            span.newest_ms > latest_ms || self.statements.were_accepted_before(end, span.newest_ms);
+            span.newest_ms > latest_ms || self.ends.were_accepted_before(end, span.newest_ms);
         let newest_ms = span.newest_ms.min(latest_ms);
         self.last_ms = self.last_ms.max(Some(span.newest_ms));
         self.newest_ms = self.newest_ms.max(Some(newest_ms));
@@ -125,7 +128,7 @@ impl InstanceTally {
 
     /// Forgets the details of what precedes the period of `grid`.
     pub(super) fn advance(&mut self, grid: &Grid) {
-        self.statements.advance(grid);
+        self.ends.advance(grid);
         self.refusals.advance(grid);
         for dated in self.dates.take_before(grid.period) {
             // If its last records are mixed with those of the next interval, only the first counts.
@@ -149,10 +152,9 @@ impl InstanceTally {
     fn place_before(&mut self, dated: Count, period: Period) {
         let latest_ms = dated.time_ms.saturating_add(TOLERANCE_MS);
         let later = self.dates.sum(|start_ms| start_ms >= period.since_ms);
-        let fits_statements =
-            self.statements.start(period).is_none_or(|it| it.time_ms <= latest_ms);
+        let fits_ends = self.ends.start(period).is_none_or(|it| it.time_ms <= latest_ms);
         let precedes_later = later.is_none_or(|later| dated.records <= later.first.records);
-        if fits_statements && precedes_later {
+        if fits_ends && precedes_later {
             self.dated_start = self.dated_start.max(Some(dated));
             self.received.forget_below(dated.records);
         }
@@ -190,13 +192,13 @@ impl InstanceTally {
         self.mentioned_ms = self.mentioned_ms.max(Some(time_ms));
     }
 
-    /// Returns the time of the last record, statement or report that concerns it.
+    /// Returns the time of the last record, end, watermark or report that concerns it.
     pub(super) fn active_ms(&self) -> Option<i64> {
         self.mentioned_ms.max(self.newest_ms)
     }
 
     pub(super) fn has_ended(&self) -> bool {
-        self.statements.final_count().is_some()
+        self.ends.final_count().is_some()
     }
 
     /// From now on, records can fill gaps but cannot create new ones.
@@ -221,7 +223,7 @@ impl InstanceTally {
     }
 
     fn first_number(&self, period: Period) -> u64 {
-        self.statements.start(period).max(self.dated_start(period)).map_or(0, |it| it.records)
+        self.ends.start(period).max(self.dated_start(period)).map_or(0, |it| it.records)
     }
 
     /// Returns the number after the last record that was received or reported as lost.
@@ -231,7 +233,7 @@ impl InstanceTally {
 
     /// Returns how many record numbers the instance is known to have used.
     fn stated_end(&self) -> u64 {
-        self.statements.records.max(self.expected_end().unwrap_or(0))
+        self.ends.records.max(self.expected_end().unwrap_or(0))
     }
 
     /// Returns the number after the last record that was found or stated.
@@ -253,19 +255,27 @@ impl InstanceTally {
 
     /// Returns whether the timestamps say when records were accepted, or are all that there is.
     fn uses_timestamps(&self) -> bool {
-        !self.is_ahead || self.statements.heard_ms.is_none()
+        !self.is_ahead || self.ends.heard_ms.is_none()
     }
 
     /// Returns the numbers of the records that may have been logged in the period.
     fn numbers(&self, period: Period) -> Range<u64> {
         let first = self.first_number(period);
-        let after = self.statements.first_after(period);
-        let mut end = after.map_or(self.known_end(), |after| after.records);
+        let mut end = match self.ends.first_after(period) {
+            Some(after) => after.records,
+            None => self.known_end(),
+        };
 
-        let dated = self.dates.sum(|start_ms| start_ms <= period.until_ms).map(|it| it.end);
-        let within = dated.max(self.statements.last_within(period));
-        let certain = first.max(within.map_or(0, |within| within.records));
+        // The records below `certain` were logged by the end of the period.
+        let mut certain = first;
+        if let Some(dated) = self.dates.sum(|start_ms| start_ms <= period.until_ms) {
+            certain = certain.max(dated.end.records);
+        }
+        if let Some(counted) = self.ends.last_within(period) {
+            certain = certain.max(counted.records);
+        }
 
+        // So the next stored record is dated later. Absent ones before it may be of the period.
         if self.uses_timestamps()
             && let Some(later) = self.received.first_from(certain)
         {
@@ -274,40 +284,67 @@ impl InstanceTally {
         first..end.max(first)
     }
 
-    /// Returns whether the instance began after `period`. One that has left no time of its own is
-    /// placed where it was first mentioned.
+    /// Returns whether the instance began after `period`.
     fn is_later(&self, period: Period) -> bool {
-        let first_ms = match self.statements.first_ms {
-            None if self.last_ms.is_some() => return self.numbers(period).end == 0,
-            None => self.first_mentioned_ms,
-            first_ms => first_ms,
-        };
-        first_ms > Some(period.until_ms)
+        if let Some(first_ms) = self.ends.first_ms {
+            return first_ms > period.until_ms;
+        }
+
+        let has_records = self.last_ms.is_some();
+        if has_records {
+            return self.numbers(period).end == 0;
+        }
+
+        // It has left no time of its own, so it is placed where another process first mentioned it.
+        is_after(self.first_mentioned_ms, period)
     }
 
     /// Returns whether the instance has ended before the period, or has been silent for too long.
     fn is_past(&self, scope: &Scope<'_>) -> bool {
         let period = scope.period;
-        // The instance under which a sidecar counts lost files goes on after each of its ends.
-        if self.statements.final_count_before(period) >= Some(self.known_end()) {
-            return self.statements.heard_ms < Some(period.since_ms);
+        // An end is final only if no record and no watermark follows it. The instance under which a
+        // sidecar counts lost files goes on after each of its ends.
+        if let Some(count) = self.ends.final_count_before(period)
+            && count >= self.known_end()
+        {
+            return !is_since(self.ends.heard_ms, period.since_ms);
         }
 
-        let may_have_run =
-            self.was_alive(scope) || self.statements.is_open_since(scope.remembered_ms, period);
-        let is_mentioned = self.mentioned_ms >= Some(period.since_ms);
+        let is_mentioned = is_since(self.mentioned_ms, period.since_ms);
         let is_asked_for = self.expected.is_some() || period.is_all_time();
-        !may_have_run && !is_mentioned && !is_asked_for
+        !self.may_have_run(scope) && !is_mentioned && !is_asked_for
+    }
+
+    fn may_have_run(&self, scope: &Scope<'_>) -> bool {
+        self.was_alive(scope) || self.is_remembered(scope)
     }
 
     /// Returns whether its next watermark was not yet overdue at the start of the period.
     fn was_alive(&self, scope: &Scope<'_>) -> bool {
-        self.heard_ms() >= Some(scope.alive_ms) || self.statements.has_doubt(scope.period)
+        is_since(self.heard_ms(), scope.alive_ms) || self.ends.has_doubt(scope.period)
+    }
+
+    /// Returns whether it has no end, and its last watermark is too recent to be forgotten.
+    fn is_remembered(&self, scope: &Scope<'_>) -> bool {
+        self.ends.is_open_since(scope.remembered_ms, scope.period)
+    }
+
+    fn logs_elsewhere(&self) -> bool {
+        self.relevance == Relevance::OtherTopics && self.expected.is_none()
+    }
+
+    /// Returns when it was last heard of, if it has ended before the period and is not forgotten.
+    pub(super) fn earlier_end_ms(&self, scope: &Scope<'_>) -> Option<i64> {
+        if !self.has_ended() || self.logs_elsewhere() {
+            return None;
+        }
+        let earlier = scope.remembered_ms..scope.period.since_ms;
+        self.heard_ms().filter(|heard_ms| earlier.contains(heard_ms))
     }
 
     /// Returns the time of its last record or watermark.
     fn heard_ms(&self) -> Option<i64> {
-        self.statements.heard_ms.max(self.newest_ms.filter(|_| self.uses_timestamps()))
+        self.ends.heard_ms.max(self.newest_ms.filter(|_| self.uses_timestamps()))
     }
 
     /// Returns the result, or `None` if the instance has nothing to do with the period.
@@ -317,62 +354,97 @@ impl InstanceTally {
         scope: &Scope<'_>,
     ) -> Option<(InstanceAccount, Profile)> {
         let period = scope.period;
-        let is_elsewhere = self.relevance == Relevance::OtherTopics && self.expected.is_none();
-        if is_elsewhere || period.since_ms > period.until_ms || self.is_later(period) {
+        if self.logs_elsewhere() || period.since_ms > period.until_ms || self.is_later(period) {
             return None;
         }
 
-        let is_past = self.is_past(scope);
-        let numbers = if is_past { u64::MAX..u64::MAX } else { self.numbers(period) };
+        // A past run has no numbers in the period, but its loss may have been reported in it.
+        if self.is_past(scope) {
+            let numbers = u64::MAX..u64::MAX;
+            let account = self.account(instance, &numbers, &[], &[]);
+            let profile = self.profile(&account, numbers.start, period);
+            return (profile.lost_earlier > 0).then_some((account, profile));
+        }
+
+        // Which numbers belong to the period?
+        let numbers = self.numbers(period);
+
+        // What became of them?
         let mut absent = ranges::without(std::slice::from_ref(&numbers), self.received.ranges());
         let expired = self.expired(instance, &absent, scope);
         let mut account = self.account(instance, &numbers, &absent, &expired);
         let mut profile = self.profile(&account, numbers.start, period);
-        if is_past {
-            return (profile.lost_earlier > 0).then_some((account, profile));
-        }
-
         if scope.is_partial {
+            // The receiver that could not be read may have them.
             profile.unchecked = std::mem::take(&mut account.missing);
             account.gaps.clear();
         }
+
         let mut unexplained = account.gaps.first();
         if scope.removed_before_ms.is_some() && account.deleted > 0 && !period.is_all_time() {
+            // Kafka does not list what it has removed, so they may as well be lost.
             profile.unchecked = account.deleted;
             unexplained = absent.first();
         }
         profile.first_gap = unexplained.map(|gap| self.gap_start(gap.start, period));
 
-        let is_present = self.judge_silence(&mut profile, scope);
+        // Can there be more?
+        profile.tail = self.tail(&profile, scope);
+
         ranges::take(&mut absent, &expired);
         profile.complete_until_ms = self.complete_until_ms(&profile, absent.first(), period);
+        self.is_listed(&account, &profile, scope).then_some((account, profile))
+    }
 
+    /// The first rule that applies decides.
+    fn tail(&self, profile: &Profile, scope: &Scope<'_>) -> Tail {
+        // Damaged rings have lost records without numbers, which no later count reveals.
+        if self.ends.has_damage(scope.period) {
+            return Tail::Silent;
+        }
+        if profile.ending == Ending::Known || profile.is_live {
+            return Tail::Known;
+        }
+        // Only an end completes a whole run, whatever the reason for its absence.
+        if scope.period.is_all_time() {
+            return Tail::Silent;
+        }
+
+        // An end can go to any partition, and so can expire before the watermarks of its run.
+        if let Some(removed_ms) = scope.ends_removed_before_ms
+            && profile.ending == Ending::Unknown
+            && !is_since(self.active_ms(), removed_ms)
+        {
+            return Tail::Expired;
+        }
+        // A client with `watermarks.topic` writes to it as soon as it has delivered a record.
+        if scope.is_kafka && self.ends.kind.is_none() {
+            return Tail::Unreported;
+        }
+
+        if self.is_remembered(scope) && !self.was_alive(scope) {
+            return Tail::StillSilent;
+        }
+        Tail::Silent
+    }
+
+    /// Returns whether there is anything to say about it for the period.
+    fn is_listed(&self, account: &InstanceAccount, profile: &Profile, scope: &Scope<'_>) -> bool {
         let counts = [account.batches, account.lost, account.missing, profile.unchecked];
         let has_records = counts.iter().any(|count| *count > 0);
         let has_findings = !profile.refused.is_empty() || profile.lost_earlier > 0;
-        let is_listed = has_records || is_present || has_findings || self.expected.is_some();
-        is_listed.then_some((account, profile))
-    }
-
-    /// Notes in `profile` whether it is silent. Returns whether it may have run in the period.
-    fn judge_silence(&self, profile: &mut Profile, scope: &Scope<'_>) -> bool {
-        let period = scope.period;
-        let is_heard_later = profile.heard_ms > Some(period.until_ms);
-        let has_open_tail = profile.ending != Ending::Known && !is_heard_later;
-        let is_silent = has_open_tail || self.statements.has_damage(period);
-        if period.is_all_time() {
-            profile.is_silent = is_silent;
-            return is_silent;
+        if has_records || has_findings || self.expected.is_some() {
+            return true;
         }
 
-        let was_alive = self.was_alive(scope);
-        profile.is_silent = is_silent && scope.has_watermarks;
-        profile.has_unknown_tail = is_silent && !scope.has_watermarks;
-        profile.is_still_silent =
-            is_silent && !was_alive && self.statements.is_open_since(scope.remembered_ms, period);
+        let may_have_more = profile.tail != Tail::Known;
+        if scope.period.is_all_time() {
+            return may_have_more;
+        }
 
-        let is_heard_since_start = profile.heard_ms >= Some(period.since_ms);
-        is_heard_since_start || (is_silent && was_alive) || profile.is_still_silent
+        // An idle run shows that its service was running.
+        let was_running = is_since(profile.heard_ms, scope.period.since_ms);
+        was_running || (may_have_more && self.may_have_run(scope))
     }
 
     /// Returns [`Profile::complete_until_ms`], given the first records that are lost or missing.
@@ -383,13 +455,12 @@ impl InstanceTally {
         period: Period,
     ) -> i64 {
         let heard_ms = profile.heard_ms.unwrap_or(period.since_ms);
-        if profile.is_still_silent {
+        // The time must not advance with the start of the period.
+        if profile.tail == Tail::StillSilent {
             return heard_ms;
         }
-        if profile.unchecked > 0
-            || !profile.refused.is_empty()
-            || self.statements.has_damage(period)
-        {
+        // These have no time, so they may concern any part of the period.
+        if profile.unchecked > 0 || !profile.refused.is_empty() || self.ends.has_damage(period) {
             return period.since_ms;
         }
 
@@ -397,7 +468,7 @@ impl InstanceTally {
         if let Some(gap) = gap {
             until_ms = until_ms.min(self.time_before(gap.start, period));
         }
-        if profile.is_silent || profile.has_unknown_tail {
+        if profile.tail != Tail::Known {
             until_ms = until_ms.min(heard_ms);
         }
         until_ms.max(period.since_ms)
@@ -424,7 +495,7 @@ impl InstanceTally {
 
     /// Returns the latest time that is known to precede the `absent` record.
     fn time_before(&self, absent: u64, period: Period) -> i64 {
-        let start = self.statements.start(period).map(|start| start.time_ms);
+        let start = self.ends.start(period).map(|start| start.time_ms);
         let dated_start = self.dated_start(period).map(|start| start.time_ms);
         let dated = self.received.time_before(absent).or(dated_start);
         start.max(dated.filter(|_| !self.is_ahead)).unwrap_or(i64::MIN)
@@ -440,7 +511,7 @@ impl InstanceTally {
     }
 
     fn profile(&self, account: &InstanceAccount, first: u64, period: Period) -> Profile {
-        let after_ms = self.statements.first_after(period).map(|after| after.time_ms);
+        let after_ms = self.ends.first_after(period).map(|after| after.time_ms);
         Profile {
             name: self.name.clone(),
             host: self.host.clone(),
@@ -448,7 +519,9 @@ impl InstanceTally {
             ending: self.ending(account, period),
             refused: self.refusals.counts(period, after_ms),
             heard_ms: self.heard_ms(),
-            has_watermarks: self.statements.heard_ms.is_some(),
+            has_watermarks: self.ends.heard_ms.is_some(),
+            is_live: is_after(self.heard_ms(), period),
+            logged: Some(self.known_end().saturating_sub(self.refusal_reports.len() as u64)),
             lost_earlier: self.losses.earlier(first, period),
             complete_until_ms: period.until_ms,
             ..Profile::default()
@@ -457,11 +530,9 @@ impl InstanceTally {
 
     fn ending(&self, account: &InstanceAccount, period: Period) -> Ending {
         // A process that was restored from a snapshot can go on after its copy has ended.
-        let has_gone_on = Some(self.known_end()) > self.statements.final_count();
-        match self.statements.kind {
-            Some(EndKind::Damaged)
-                if period.is_all_time() || self.statements.has_damage(period) =>
-            {
+        let has_gone_on = self.ends.final_count().is_none_or(|count| self.known_end() > count);
+        match self.ends.kind {
+            Some(EndKind::Damaged) if period.is_all_time() || self.ends.has_damage(period) => {
                 Ending::RingsLost
             }
             _ if account.expected.is_some() && account.beyond == 0 => Ending::Known,

@@ -11,7 +11,7 @@ use crate::tools::inspect::verification::grid::Grid;
 use crate::tools::inspect::verification::series::{Extremes, Series, Summary};
 
 #[derive(Default)]
-pub(super) struct Losses {
+pub(super) struct ReportedLosses {
     listed: BTreeMap<Cause, Ranges>,
     /// The highest total and the highest end that the reports state for each cause.
     totals: BTreeMap<Cause, LostTotal>,
@@ -27,7 +27,7 @@ impl Summary for Vec<Range<u64>> {
     }
 }
 
-impl Losses {
+impl ReportedLosses {
     pub(super) fn add(&mut self, cause: Cause, records: Range<u64>, time_ms: i64, grid: &Grid) {
         self.listed.entry(cause).or_default().add(records.start, records.end - records.start);
         self.ends.add(time_ms, Extremes::of(records.end), grid);
@@ -56,7 +56,7 @@ impl Losses {
         self.ends.iter().map(|ends| ends.highest).max().unwrap_or(0)
     }
 
-    /// Like [`Losses::end`], for the reports before `period`.
+    /// Like [`ReportedLosses::end`], for the reports before `period`.
     pub(super) fn end_before(&self, period: Period) -> Option<u64> {
         self.ends.before(period).map(|ends| ends.highest)
     }

@@ -7,29 +7,51 @@
 //! source --batches, ends--> verifier and its tally --Judgement--> findings --> summary
 //! ```
 //!
-//! # Periods
+//! # An example
 //!
-//! An absent record has no time, so a period is converted to a range of each instance's numbers:
-//! from the last one that is known to precede it, to the first that is known to follow it. A loss
-//! can therefore count in two adjacent periods, but never in neither. Watermarks set the limits.
-//! Timestamps narrow them only where they agree with the watermarks, because a sidecar takes its
-//! timestamps from other programs' lines.
+//! A run logs every 10 seconds. Record 3 never arrives, and the run is killed at second 58.
 //!
-//! An instance is *silent* if it may have run in the period, but has no final end, and no record or
-//! watermark after the period. It may have run until its next watermark was overdue while some
-//! receiver was up. A run that has sent watermarks also stays silent in later periods, until it is
-//! heard of, its end is told, or a time limit passes. That limit is needed because nobody can tell
-//! a process that is cut off from one that was killed. All this follows from stored statements, so
-//! a restart of the verifier changes nothing.
+//! ```text
+//! second        0   10   12   20   27   30   40   42   50   57
+//! record        0    1         2        (3)   4         5
+//! watermark               2         3              5         6
+//! ```
+//!
+//! The period from second 15 to 45 is judged in three steps, which `instance` implements:
+//!
+//! 1. **Which numbers belong to it?** An absent record has no time, so the period is converted to
+//!    numbers. The last watermark before it counts 2 records, and the first one after it 6, which
+//!    gives `2..6`. Record 5 is dated after the period, which narrows that to `2..5`.
+//! 2. **What became of them?** Records 2 and 4 are stored. Neither a loss report nor retention
+//!    explains record 3, so it is *missing*. The run is complete up to second 20.
+//! 3. **Can there be more?** No, because the run was heard of after the period.
+//!
+//! The period from second 45 to 70 has the numbers `5..6`, and no gap. But nothing was heard after
+//! it, so the run may have logged more. It is *silent*, and complete only up to second 57.
+//! [`profile::Tail`] lists all answers to the third question.
+//!
+//! # Consequences
+//!
+//! * A loss can count in two adjacent periods, but never in neither.
+//! * Timestamps narrow the numbers only where they agree with the watermarks, because a sidecar
+//!   takes its timestamps from other programs' lines.
+//! * A silent run stays so in later periods, until it is heard of, its end arrives, or a time limit
+//!   passes. That limit is needed because a process that is cut off looks like one that was killed.
+//! * A run that never reached a server leaves no evidence. So a service without a live run is
+//!   complete only up to its last end, and `outages` names the times in which that was likely.
+//! * All this follows from stored data, so a restart of the verifier changes nothing.
 
 mod collisions;
+pub(crate) mod counts;
 pub(crate) mod directories;
-pub(crate) mod downtime;
+mod downtime;
+mod ends;
 pub(crate) mod findings;
 pub(crate) mod grid;
 pub(crate) mod histories;
 mod instance;
 mod losses;
+pub(crate) mod outages;
 pub(crate) mod pauses;
 pub(crate) mod profile;
 mod refusals;
@@ -39,17 +61,17 @@ mod series;
 mod simulation;
 pub(crate) mod source;
 mod span;
-mod statements;
 pub(crate) mod summary;
 pub(crate) mod tally;
 mod totals;
 pub(crate) mod verifier;
 
-use std::ops::Range;
+use std::collections::BTreeMap;
 
 use crate::primitives::end::WATERMARK_INTERVAL;
 use crate::tools::inspect::account::{Account, InstanceAccount};
 use crate::tools::inspect::expired::Expired;
+use outages::Outage;
 use pauses::Pause;
 use profile::Profile;
 use source::{Server, Store};
@@ -83,7 +105,7 @@ impl Period {
     }
 }
 
-/// What the result for an instance depends on, besides its own records and statements.
+/// What the result for an instance depends on, besides its own records, ends and watermarks.
 struct Scope<'a> {
     period: Period,
     /// An instance without an end that was heard of since this time may have run in the period.
@@ -95,8 +117,9 @@ struct Scope<'a> {
     removed_before_ms: Option<i64>,
     /// Whether a receiver could not be read.
     is_partial: bool,
-    /// Whether the source has ends and watermarks.
-    has_watermarks: bool,
+    is_kafka: bool,
+    /// The time before which Kafka may have removed ends and watermarks.
+    ends_removed_before_ms: Option<i64>,
 }
 
 /// The result for the instances of a period.
@@ -106,8 +129,14 @@ pub(crate) struct Judgement {
     pub period: Period,
     /// The time that retention has reached, unless it precedes the period.
     pub expired_ms: Option<i64>,
-    /// When all receivers were down, as [`downtime::of`] returns it.
-    pub downtimes: Vec<Range<i64>>,
+    /// The time before which retention may hide a silent run that would otherwise count.
+    pub watermarks_expired_ms: Option<i64>,
+    /// They are in order, and do not overlap.
+    pub outages: Vec<Outage>,
+    /// The receivers whose directories are younger than the period.
+    pub new_receivers: Vec<String>,
+    /// When each name was last heard of, of the runs that have recently ended before the period.
+    pub earlier_ends: BTreeMap<String, i64>,
     pub pauses: Vec<Pause>,
     pub account: Account,
     /// The profile of each of the account's instances, in the same order.
@@ -130,4 +159,14 @@ impl Judgement {
 
 fn earliest(one: Option<i64>, other: Option<i64>) -> Option<i64> {
     one.into_iter().chain(other).min()
+}
+
+/// Returns whether `time_ms` is known, and not before `start_ms`.
+fn is_since(time_ms: Option<i64>, start_ms: i64) -> bool {
+    time_ms.is_some_and(|time_ms| time_ms >= start_ms)
+}
+
+/// Returns whether `time_ms` is known, and follows `period`.
+fn is_after(time_ms: Option<i64>, period: Period) -> bool {
+    time_ms.is_some_and(|time_ms| time_ms > period.until_ms)
 }

@@ -11,6 +11,22 @@ pub(crate) enum Ending {
     Known,
 }
 
+/// Whether a run may have logged more in the period than is known.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Tail {
+    /// It has not: it has ended, or was heard of after the period.
+    #[default]
+    Known,
+    /// Its watermarks have stopped in the period, and it has no exact end.
+    Silent,
+    /// They have stopped before the period.
+    StillSilent,
+    /// It may have ended or be silent, because Kafka has removed the watermarks of its time.
+    Expired,
+    /// It logs to Kafka without `watermarks.topic`, so an idle or ended run would seem silent.
+    Unreported,
+}
+
 /// Where to search for some absent records. Times are Unix milliseconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct GapStart {
@@ -35,13 +51,11 @@ pub(crate) struct Profile {
     /// The time of its last record or watermark.
     pub heard_ms: Option<i64>,
     pub has_watermarks: bool,
-    /// Whether it may have logged more in the period than is known.
-    pub is_silent: bool,
-    /// Whether it is silent only because it has not been heard of since an earlier period.
-    pub is_still_silent: bool,
-    /// Replaces `is_silent` for a period in Kafka without watermarks, where every ended or idle run
-    /// would be silent.
-    pub has_unknown_tail: bool,
+    pub tail: Tail,
+    /// Whether it was heard of after the period.
+    pub is_live: bool,
+    /// How many records it is known to have logged in all, unless no server has heard of it.
+    pub logged: Option<u64>,
     /// All that it logged from the start of the period up to this time is stored.
     pub complete_until_ms: i64,
     /// Its first records that are missing or unchecked.
@@ -56,6 +70,14 @@ impl Profile {
     /// Returns whether it has `name`, if one is given. An instance without a name may have any.
     pub(crate) fn may_be_named(&self, name: Option<&str>) -> bool {
         name.is_none_or(|name| self.name == name || self.name.is_empty())
+    }
+
+    pub(crate) fn is_silent(&self) -> bool {
+        matches!(self.tail, Tail::Silent | Tail::StillSilent)
+    }
+
+    pub(crate) fn has_unknown_tail(&self) -> bool {
+        matches!(self.tail, Tail::Expired | Tail::Unreported)
     }
 
     pub(crate) fn refused_total(&self) -> u64 {

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use crate::primitives::end::End;
 use crate::tools::inspect::verification::grid::Grid;
 use crate::tools::inspect::verification::series::{Extremes, Series};
-use crate::tools::inspect::verification::{Period, statements};
+use crate::tools::inspect::verification::{Period, ends};
 
 /// The totals of one reason.
 #[derive(Default)]
@@ -35,11 +35,11 @@ pub(super) struct Refusals {
 
 impl Refusals {
     pub(super) fn add_end(&mut self, end: &End, grid: &Grid) {
-        let time_ms = statements::time_of(end);
+        let time_ms = ends::time_of(end);
         for (reason, total) in &end.refused {
             let totals = self.by_reason.entry(reason.clone()).or_default();
             totals.stated.add(time_ms, Extremes::of(*total), grid);
-            if statements::is_count(end) {
+            if ends::is_count(end) {
                 totals.counted.add(time_ms, Extremes::of((time_ms, *total)), grid);
             }
         }

@@ -19,10 +19,10 @@ pub(crate) trait Source {
     /// Gives the servers that have failed another attempt.
     fn reconnect(&mut self) {}
 
-    /// Calls `visit` with the unread ends and watermarks, at least from the `starts` on.
+    /// Calls `visit` with the unread ends and watermarks, at least those since `from_ms`.
     fn read_ends(
         &mut self,
-        starts: Starts,
+        from_ms: i64,
         visit: &mut dyn FnMut(&End, Relevance),
     ) -> Result<(), SourceError>;
 
@@ -42,15 +42,7 @@ pub(crate) trait Source {
     fn add_damage(&mut self, tally: &Tally, account: &mut Account) -> Result<(), SourceError>;
 }
 
-/// The times of arrival from which statements are needed, in Unix milliseconds.
-#[derive(Clone, Copy)]
-pub(crate) struct Starts {
-    pub ends_ms: i64,
-    /// It is not earlier than the other.
-    pub watermarks_ms: i64,
-}
-
-/// Whether a run logs to the topics that are read. Of two statements, the later variant applies.
+/// Whether a run logs to the topics that are read. Of two answers, the later variant applies.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Relevance {
     #[default]
@@ -114,6 +106,8 @@ pub(crate) struct Status {
     pub removed_before_ms: Option<i64>,
     /// The same for the partitions that are compacted.
     pub compacted_before_ms: Option<i64>,
+    /// The same for `watermarks.topic`.
+    pub ends_removed_before_ms: Option<i64>,
 }
 
 impl Status {

@@ -1,10 +1,9 @@
 //! The verdict as one line of text.
 
-use std::ops::Range;
-
 use crate::primitives::clock::UtcMillis;
 use crate::primitives::plural::counted;
 use crate::tools::inspect::verification::findings::{Findings, Verdict};
+use crate::tools::inspect::verification::outages::{Outage, OutageKind};
 use crate::tools::inspect::verification::pauses::Pause;
 
 /// Scripts compare this line. It is used only if nothing limits the verdict.
@@ -29,10 +28,10 @@ pub(crate) fn line(findings: &Findings) -> Option<String> {
         }
     };
 
-    if findings.beyond() > 0 {
-        parts.push(format!("{} more than expected", counted(findings.beyond(), "record")));
+    if findings.totals.beyond > 0 {
+        parts.push(format!("{} more than expected", counted(findings.totals.beyond, "record")));
     }
-    match (account.lost(), findings.refused()) {
+    match (account.lost(), findings.totals.refused) {
         (0, 0) => {}
         (lost, 0) => parts.push(format!("{} LOST", records_were(lost))),
         (0, refused) => parts.push(format!("{} REFUSED", records_were(refused))),
@@ -50,11 +49,18 @@ pub(crate) fn line(findings: &Findings) -> Option<String> {
             parts.push(format!("{}; {}", pause(first), counted(rest.len() as u64, "more pause")));
         }
     }
-    if findings.silent() > 0 {
+    if findings.totals.silent() > 0 {
         parts.push(silence(findings));
     }
-    if findings.unchecked() > 0 {
-        parts.push(format!("{} cannot be checked", counted(findings.unchecked(), "absent record")));
+    if findings.totals.expired_tails > 0 {
+        let runs = counted(findings.totals.expired_tails, "run");
+        parts.push(format!("the end of {runs} cannot be checked, because watermarks have expired"));
+    }
+    if findings.totals.unchecked > 0 {
+        parts.push(format!(
+            "{} cannot be checked",
+            counted(findings.totals.unchecked, "absent record")
+        ));
     }
 
     Some(format!("{prefix}{}", parts.join("; ")))
@@ -67,12 +73,47 @@ pub(crate) fn scope(findings: &Findings) -> String {
     format!("no gaps{} in the {runs} that reached a receiver", since.unwrap_or_default())
 }
 
-pub(crate) fn downtime(times: &Range<i64>) -> String {
-    let from = UtcMillis(times.start);
-    match times.end {
-        i64::MAX => format!("all receivers have been down since {from}"),
-        until => format!("all receivers were down from {from} to {}", UtcMillis(until)),
+/// Says which runs any verdict covers.
+pub(crate) fn coverage(findings: &Findings) -> &'static str {
+    if findings.is_kafka() {
+        "the runs that reached Kafka"
+    } else {
+        "the runs that reached a receiver"
     }
+}
+
+pub(crate) fn outage(outage: &Outage) -> String {
+    let from = UtcMillis(outage.times.start);
+    let times = if outage.is_ongoing() {
+        format!("since {from}")
+    } else {
+        format!("from {from} to {}", UtcMillis(outage.times.end))
+    };
+
+    let event = match outage.kind {
+        OutageKind::ReceiversDown if outage.is_ongoing() => "all receivers have been down",
+        OutageKind::ReceiversDown => "all receivers were down",
+        OutageKind::WatermarksMissed => "every live run missed its watermarks in an outage",
+    };
+    format!("{event} {times}")
+}
+
+/// Returns the clauses with which a complete verdict names its outages.
+fn outages(findings: &Findings) -> String {
+    let mut text = String::new();
+    for kind in [OutageKind::WatermarksMissed, OutageKind::ReceiversDown] {
+        let all = Vec::from_iter(findings.outages.iter().filter(|it| it.kind == kind));
+        let count = all.len();
+        text += &match (&all[..], kind) {
+            ([], _) => continue,
+            ([only], _) => format!("; {}", outage(only)),
+            (_, OutageKind::ReceiversDown) => format!("; all receivers were down {count} times"),
+            (_, OutageKind::WatermarksMissed) => {
+                format!("; every live run missed its watermarks in {count} outages")
+            }
+        };
+    }
+    text
 }
 
 pub(crate) fn pause(pause: &Pause) -> String {
@@ -85,14 +126,10 @@ pub(crate) fn pause(pause: &Pause) -> String {
 }
 
 fn complete(findings: &Findings) -> String {
-    let limit = match &findings.downtimes[..] {
-        [] => String::new(),
-        [only] => format!("; {}", downtime(only)),
-        several => format!("; all receivers were down {} times", several.len()),
-    };
+    let limit = outages(findings);
 
     if !findings.period.is_all_time() {
-        let until = UtcMillis(findings.period.until_ms);
+        let until = UtcMillis(findings.covered_until_ms());
         format!("complete up to {until}: {}{limit}", scope(findings))
     } else if limit.is_empty() {
         match findings.expired_ms.map(UtcMillis) {
@@ -107,18 +144,24 @@ fn complete(findings: &Findings) -> String {
 fn complete_in_kafka(findings: &Findings) -> String {
     let runs = counted(findings.account.instances.len() as u64, "run");
     let scope = format!("in the {runs} that reached Kafka");
+    let until_ms = findings.covered_until_ms();
     let from_ms = findings.expired_ms.filter(|time_ms| *time_ms < findings.period.until_ms);
-    let from = from_ms.map(|time_ms| format!(" from {}", UtcMillis(time_ms)));
+    let from = from_ms.map(|time_ms| format!(" from {}", UtcMillis(time_ms.min(until_ms))));
     let from = from.unwrap_or_default();
 
-    if findings.period.is_all_time() {
-        return format!("complete{from}: no gaps {scope}");
+    let mut limits = outages(findings);
+    if let Some(time) = findings.watermarks_expired_ms.map(UtcMillis) {
+        limits += &format!("; watermarks before {time} have expired, which may hide a hung run");
     }
-    let times = format!("{from} up to {}", UtcMillis(findings.period.until_ms));
-    match findings.unknown_tails() {
-        0 if findings.store.has_watermarks() => format!("complete{times}: no gaps {scope}"),
+
+    if findings.period.is_all_time() {
+        return format!("complete{from}: no gaps {scope}{limits}");
+    }
+    let times = format!("{from} up to {}", UtcMillis(until_ms));
+    match findings.totals.unreported_tails {
+        0 if findings.store.has_watermarks() => format!("complete{times}: no gaps {scope}{limits}"),
         0 => format!("complete{times}: no gaps {scope}; {NO_WATERMARKS}, others cannot be known"),
-        count => format!("no gaps{times} {scope}; {}", unknown_tails(count)),
+        count => format!("no gaps{times} {scope}; {}{limits}", unknown_tails(count)),
     }
 }
 
@@ -127,7 +170,7 @@ fn unknown_tails(count: u64) -> String {
 }
 
 fn silence(findings: &Findings) -> String {
-    let silent = findings.silent();
+    let silent = findings.totals.silent();
     if !findings.store.has_watermarks() {
         return unknown_tails(silent);
     }
@@ -137,7 +180,7 @@ fn silence(findings: &Findings) -> String {
         return format!("the end of {silent} of {} is unknown", counted(all, "instance"));
     }
 
-    let profiles = findings.instances().filter(|(_, profile)| profile.is_silent);
+    let profiles = findings.instances().filter(|(_, profile)| profile.is_silent());
     let when = match profiles.filter_map(|(_, profile)| profile.heard_ms).min().map(UtcMillis) {
         Some(time) if silent == 1 => format!(" at {time}"),
         Some(time) => format!(", the first at {time}"),

@@ -3,7 +3,7 @@
 //! Add the ends first, and then the batches in approximate time order. Any order gives a sound
 //! result, but only then does memory not grow with the batches.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 
 use crate::batch::origin::Origin;
 use crate::batch::{self, HEADER_BYTES, Header, RecordView};
@@ -18,13 +18,14 @@ use crate::tools::inspect::survey::{self, Owner, SurveyError};
 use crate::tools::inspect::verification::collisions::Repeated;
 use crate::tools::inspect::verification::grid::Grid;
 use crate::tools::inspect::verification::instance::InstanceTally;
+use crate::tools::inspect::verification::outages::Arrivals;
 use crate::tools::inspect::verification::pauses::Pauses;
 use crate::tools::inspect::verification::profile::Profile;
 use crate::tools::inspect::verification::series::Series;
 use crate::tools::inspect::verification::source::Relevance;
 use crate::tools::inspect::verification::span::Span;
 use crate::tools::inspect::verification::totals::Totals;
-use crate::tools::inspect::verification::{Period, Scope};
+use crate::tools::inspect::verification::{Period, Scope, is_since};
 
 /// The most instances outside the period that are kept, in case they go on. Each takes about 1 KiB.
 const UNLISTED_MAX: usize = 1 << 15;
@@ -41,6 +42,7 @@ pub(crate) struct Place {
 pub(crate) struct Tally {
     grid: Grid,
     totals: Series<Totals>,
+    pub(super) arrivals: Arrivals,
     pub(super) pauses: Pauses,
     instances: HashMap<InstanceId, Box<InstanceTally>>,
     /// The recent batches of other producers.
@@ -55,13 +57,16 @@ impl Tally {
     /// `expected` lists instances with the total number of records that each one logged.
     pub(super) fn new(grid: Grid, expected: &[(InstanceId, u64)]) -> Self {
         let mut instances = HashMap::<_, Box<InstanceTally>>::new();
+        let mut arrivals = Arrivals::default();
         for (instance, records) in expected {
+            arrivals.add_expected(*instance);
             instances.entry(*instance).or_default().expected = Some(*records);
         }
 
         Self {
             grid,
             totals: Series::default(),
+            arrivals,
             pauses: Pauses::default(),
             instances,
             foreign: SeenRecords::default(),
@@ -101,7 +106,7 @@ impl Tally {
         for (instance, of) in &self.instances {
             let is_listed =
                 account.instances.binary_search_by_key(instance, |it| it.instance).is_ok();
-            let is_recent = of.active_ms() >= Some(self.grid.period.since_ms);
+            let is_recent = is_since(of.active_ms(), self.grid.period.since_ms);
             let may_be_listed_later = is_recent && self.grid.moves_until();
             if !is_listed && !may_be_listed_later {
                 unlisted.push((!of.has_ended(), of.active_ms(), *instance));
@@ -281,6 +286,18 @@ impl Tally {
     pub(super) fn repeated(&self) -> Repeated {
         let all = self.instances.iter().map(|(instance, of)| (*instance, of.repeated()));
         all.filter(|(_, repeated)| !repeated.is_empty()).collect()
+    }
+
+    /// Returns [`super::Judgement::earlier_ends`].
+    pub(super) fn earlier_ends(&self, scope: &Scope<'_>) -> BTreeMap<String, i64> {
+        let mut ends = BTreeMap::new();
+        for of in self.instances.values() {
+            if let Some(end_ms) = of.earlier_end_ms(scope) {
+                let last_ms = ends.entry(of.name.clone()).or_insert(end_ms);
+                *last_ms = end_ms.max(*last_ms);
+            }
+        }
+        ends
     }
 
     /// Returns the instances of the period in ascending order, and the profile of each.

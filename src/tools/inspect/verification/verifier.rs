@@ -19,11 +19,11 @@ use std::time::Duration;
 
 use crate::primitives::ids::InstanceId;
 use crate::storage::inspect::source::SourceError;
-use crate::tools::inspect::expired::{Expired, WATERMARK_AGE_MS};
+use crate::tools::inspect::expired::Expired;
 use crate::tools::inspect::verification::grid::{Grid, Motion};
-use crate::tools::inspect::verification::histories::Histories;
-use crate::tools::inspect::verification::profile::Profile;
-use crate::tools::inspect::verification::source::{Source, Starts, Status, Store};
+use crate::tools::inspect::verification::histories::{self, Histories};
+use crate::tools::inspect::verification::profile::{Profile, Tail};
+use crate::tools::inspect::verification::source::{Source, Status, Store};
 use crate::tools::inspect::verification::tally::Tally;
 use crate::tools::inspect::verification::{
     CLOCK_LEAD_MS_MAX, Judgement, MARGIN_MS, Period, SILENCE_MS_MAX, Scope, downtime,
@@ -118,6 +118,7 @@ impl<'a> Verifier<'a> {
             self.wanted = Some(period);
             self.tally.advance(period, now_ms);
             self.tally.pauses.forget_before(self.silence_start_ms());
+            self.tally.arrivals.forget_before(self.silence_start_ms());
             if let Err(failure) = self.refresh(now_ms) {
                 if failure.error.kind() == io::ErrorKind::InvalidData {
                     self.wanted = None;
@@ -202,15 +203,11 @@ impl<'a> Verifier<'a> {
 
     fn read_ends(&mut self) -> Result<(), SourceError> {
         let ends_ms = self.alive_ms().saturating_sub(ENDS_MARGIN_MS).min(self.silence_start_ms());
-        let mut starts = Starts { ends_ms, watermarks_ms: ends_ms };
-        // Whole runs need watermarks only to explain retention, and in Kafka for their names.
+        // Whole runs need watermarks only for retention and outages, and in Kafka for their names.
         let counts_watermarks = !self.tally.period().is_all_time() || self.status.store.is_kafka();
-        if !counts_watermarks {
-            let expired_ms = self.expired.before_ms.unwrap_or(i64::MAX);
-            starts.watermarks_ms = expired_ms.saturating_sub(WATERMARK_AGE_MS);
-        }
 
-        self.source.read_ends(starts, &mut |end, relevance| {
+        self.source.read_ends(ends_ms, &mut |end, relevance| {
+            self.tally.arrivals.add(end);
             // What expires later has been counted by then.
             if self.wanted.is_none() {
                 self.expired.add_end(end);
@@ -258,10 +255,8 @@ impl<'a> Verifier<'a> {
             }
             absent_before = absent;
 
-            // Only a later record shows that an older client was still running.
-            let has_silent_older =
-                judgement.named(name).any(|(_, it)| it.is_silent && !it.has_watermarks);
-            let needs_later = absent > 0 || has_silent_older;
+            let needs_later =
+                absent > 0 || judgement.named(name).any(|(_, profile)| self.needs_later(profile));
             let needs_earlier =
                 judgement.named(name).any(|(_, profile)| self.needs_earlier(profile));
             if needs_earlier {
@@ -277,6 +272,12 @@ impl<'a> Verifier<'a> {
             }
         }
         Ok(())
+    }
+
+    /// Returns whether only a later record can show that this run was still running.
+    fn needs_later(&self, profile: &Profile) -> bool {
+        // Without watermarks, that holds for every ended run, so `LATER_BYTES` limits the search.
+        self.status.store.has_watermarks() && profile.tail != Tail::Known && !profile.has_watermarks
     }
 
     /// Returns whether a gap of this run may be in batches that were not listed.
@@ -344,15 +345,22 @@ impl<'a> Verifier<'a> {
         let period = tally.period();
         let has_unlisted = status.has_earlier && status.store.is_kafka();
         let unlisted_ms = has_unlisted.then_some(extent.unlisted_ms());
-        let (account, profiles) = tally.judge(&Scope {
+        // The watermarks of a run that is not overdue yet will show whether it is running.
+        let due_ms = tally.now_ms() - SILENCE_MS_MAX;
+        let scope = Scope {
             period,
             alive_ms: self.alive_ms(),
             remembered_ms: self.silence_start_ms().max(extent.has_ends_ms),
             expired,
             removed_before_ms: status.removed_before_ms.max(unlisted_ms),
             is_partial: status.is_partial(),
-            has_watermarks: status.store.has_watermarks(),
-        });
+            is_kafka: status.store.is_kafka(),
+            ends_removed_before_ms: status.ends_removed_before_ms.map(|it| it.min(due_ms)),
+        };
+        let (account, profiles) = tally.judge(&scope);
+
+        let kept_ms = status.ends_removed_before_ms.unwrap_or(extent.has_ends_ms);
+        let may_hide_runs = !period.is_all_time() && kept_ms > self.silence_start_ms();
 
         // A whole run may be gone without leaving a gap.
         let reached_ms = expired.before_ms.max(status.removed_before_ms);
@@ -363,7 +371,10 @@ impl<'a> Verifier<'a> {
             servers: status.servers.clone(),
             period,
             expired_ms: expired_ms.or(is_shortened.then_some(period.since_ms)),
-            downtimes: self.downtimes(),
+            watermarks_expired_ms: may_hide_runs.then_some(kept_ms),
+            outages: tally.arrivals.outages(&self.downtimes(), kept_ms, tally.now_ms(), &scope),
+            new_receivers: histories::new_receivers(&status.histories, period.since_ms),
+            earlier_ends: tally.earlier_ends(&scope),
             pauses: tally.pauses.within(period, self.silence_start_ms()),
             account,
             profiles,

@@ -12,6 +12,8 @@ use crate::tools::cli::commands::verify::{Arguments, on_host};
 use crate::tools::cli::progress::Progress;
 use crate::tools::cli::stored::Stored;
 use crate::tools::inspect::verification::findings::Findings;
+use crate::tools::inspect::verification::outages::OutageKind;
+use crate::tools::inspect::verification::profile::Tail;
 use crate::tools::inspect::verification::verifier::Verifier;
 use crate::tools::inspect::verification::{Judgement, SILENCE_MS_MAX};
 
@@ -82,13 +84,18 @@ fn check_is_of_receiver(dir: &Path) -> io::Result<()> {
 
 /// Returns whether the next watermark of some run was not overdue yet at `listed_ms`.
 fn awaits_watermark(judgement: &Judgement, name: Option<&str>, listed_ms: i64) -> bool {
+    if judgement.period.is_all_time() || !judgement.store.has_watermarks() {
+        return false;
+    }
+
     let recent = listed_ms - SILENCE_MS_MAX..=judgement.period.until_ms;
-    let silent = judgement.named(name).filter(|(_, profile)| profile.is_silent);
-    let mut times = silent.filter_map(|(_, profile)| profile.heard_ms);
-    !judgement.period.is_all_time() && times.any(|heard_ms| recent.contains(&heard_ms))
+    let open = judgement.named(name).filter(|(_, profile)| profile.tail != Tail::Known);
+    let mut times = open.filter_map(|(_, profile)| profile.heard_ms);
+    times.any(|heard_ms| recent.contains(&heard_ms))
 }
 
 fn are_up(judgement: &Judgement) -> bool {
-    judgement.servers.iter().all(|server| server.problem.is_none())
-        && judgement.downtimes.last().is_none_or(|last| last.end < i64::MAX)
+    let last = judgement.outages.last();
+    let are_down = last.is_some_and(|it| it.kind == OutageKind::ReceiversDown && it.is_ongoing());
+    !are_down && judgement.servers.iter().all(|server| server.problem.is_none())
 }

@@ -1,17 +1,17 @@
 //! The result as JSON. Released fields keep their names and meaning.
 
 use std::io;
-use std::ops::Range;
 
 use serde::Serialize;
 
 use crate::primitives::clock::UtcMillis;
 use crate::tools::cli::json;
 use crate::tools::inspect::account::{Damage, InstanceAccount};
-use crate::tools::inspect::verification::Period;
 use crate::tools::inspect::verification::findings::{Findings, Verdict};
+use crate::tools::inspect::verification::outages::{Outage, OutageKind};
 use crate::tools::inspect::verification::pauses::Pause;
 use crate::tools::inspect::verification::profile::{Ending, Profile};
+use crate::tools::inspect::verification::{Period, summary};
 
 pub(super) fn line(findings: &Findings) -> io::Result<String> {
     json::line(&AccountJson::new(findings))
@@ -21,6 +21,7 @@ pub(super) fn line(findings: &Findings) -> io::Result<String> {
 struct AccountJson<'a> {
     complete: bool,
     verdict: Verdict,
+    covers: &'static str,
     #[serde(flatten)]
     period: Option<PeriodJson>,
     downtimes: Vec<DowntimeJson>,
@@ -49,8 +50,9 @@ impl<'a> AccountJson<'a> {
         Self {
             complete: findings.is_complete(),
             verdict: findings.verdict(),
+            covers: summary::coverage(findings),
             period: (!period.is_all_time()).then(|| PeriodJson::new(findings)),
-            downtimes: findings.downtimes.iter().map(DowntimeJson::new).collect(),
+            downtimes: findings.outages.iter().map(DowntimeJson::new).collect(),
             unreachable: findings
                 .unreachable()
                 .map(|(source, problem)| UnreachableJson { source, problem })
@@ -59,8 +61,8 @@ impl<'a> AccountJson<'a> {
             unknown_ends: findings.unknown_ends(),
             lost: account.lost(),
             missing: account.missing(),
-            unchecked: findings.unchecked(),
-            refused: findings.refused(),
+            unchecked: findings.totals.unchecked,
+            refused: findings.totals.refused,
             files: account.files,
             batches: account.batches,
             records: account.records,
@@ -90,6 +92,8 @@ struct PeriodJson {
     since: String,
     until: String,
     complete_until: Option<String>,
+    watermarks_expired_before: Option<String>,
+    live_runs: u64,
     silent: u64,
     unknown_tails: u64,
     lost_earlier: u64,
@@ -101,9 +105,11 @@ impl PeriodJson {
             since: time(findings.period.since_ms),
             until: time(findings.period.until_ms),
             complete_until: findings.complete_until_ms().map(time),
-            silent: findings.silent(),
-            unknown_tails: findings.unknown_tails(),
-            lost_earlier: findings.lost_earlier(),
+            watermarks_expired_before: findings.watermarks_expired_ms.map(time),
+            live_runs: findings.totals.live_runs,
+            silent: findings.totals.silent(),
+            unknown_tails: findings.totals.unknown_tails(),
+            lost_earlier: findings.totals.lost_earlier,
         }
     }
 }
@@ -112,11 +118,13 @@ impl PeriodJson {
 struct DowntimeJson {
     since: String,
     until: Option<String>,
+    kind: OutageKind,
 }
 
 impl DowntimeJson {
-    fn new(times: &Range<i64>) -> Self {
-        Self { since: time(times.start), until: (times.end < i64::MAX).then(|| time(times.end)) }
+    fn new(outage: &Outage) -> Self {
+        let until = (!outage.is_ongoing()).then(|| time(outage.times.end));
+        Self { since: time(outage.times.start), until, kind: outage.kind }
     }
 }
 
@@ -193,8 +201,8 @@ impl<'a> InstanceJson<'a> {
             host: known(&profile.host),
             last_time: profile.last_ms.map(time),
             period: (!period.is_all_time()).then(|| InstancePeriodJson {
-                silent: profile.is_silent,
-                unknown_tail: profile.has_unknown_tail,
+                silent: profile.is_silent(),
+                unknown_tail: profile.has_unknown_tail(),
                 last_heard: profile.heard_ms.map(time),
                 complete_until: Some(profile.complete_until_ms)
                     .filter(|it| *it > period.since_ms)

@@ -1,9 +1,11 @@
 //! `logdrive verify`: checks that receivers or Kafka hold every record that was logged.
 
 mod check;
+mod faults;
 mod json;
+mod limits;
 mod on_host;
-mod service;
+mod page;
 mod table;
 mod watch;
 
@@ -48,6 +50,9 @@ const WATCH_UNTIL: When = When::Ago(Duration::from_secs(60));
 /// period that ends now takes that long. Without a period, only a run that has ended is complete.
 /// A run that fell silent before the period still counts, up to --forget-silent.
 ///
+/// The verdict covers only the runs that reached a server. A service without a live run is
+/// therefore complete up to its last end, and outages are named.
+///
 /// With --name or --strict, a run on this host that has not reached the receivers yet counts as
 /// silent, or as an unknown end.
 ///
@@ -62,7 +67,7 @@ const WATCH_UNTIL: When = When::Ago(Duration::from_secs(60));
 #[command(after_help = "Examples:
   logdrive verify --strict --since 1h --until 1m --name shop receiver1/logs receiver2/logs
   logdrive verify --watch --metrics 127.0.0.1:9599 receivers://logs1:9092,logs2:9092/app
-  logdrive verify --since 1h --until 1m 'kafka://broker:9092/app?watermarks.topic=watermarks'")]
+  logdrive verify --since 1h --until 1m 'kafka://broker:9092/app?watermarks.topic=marks'")]
 pub(crate) struct Arguments {
     /// Receiver data directories, or receivers:// or kafka:// URLs with any TLS and SASL options.
     #[arg(required = true, value_name = "DIR|URL")]

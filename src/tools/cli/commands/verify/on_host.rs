@@ -10,7 +10,7 @@ use crate::storage::inspect::spool;
 use crate::storage::slots::{FoundSlot, Owner};
 use crate::tools::cli::finder::Finder;
 use crate::tools::inspect::account::InstanceAccount;
-use crate::tools::inspect::verification::profile::{Ending, Profile};
+use crate::tools::inspect::verification::profile::{Ending, Profile, Tail};
 use crate::tools::inspect::verification::verifier::Verifier;
 use crate::tools::inspect::verification::{Judgement, Period};
 
@@ -43,7 +43,7 @@ pub(super) fn add_unheard(judgement: &mut Judgement, verifier: &Verifier<'_>, na
                 name: slot.service().to_owned(),
                 host: host.clone(),
                 ending: if slot.has_lost_spool() { Ending::RingsLost } else { Ending::Unknown },
-                is_silent: true,
+                tail: Tail::Silent,
                 complete_until_ms: period.since_ms,
                 ..Profile::default()
             });

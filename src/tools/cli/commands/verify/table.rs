@@ -1,22 +1,22 @@
 //! The result as text: a table of instances, what to do next, and the verdict on the last line.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::fmt::{self, Write as _};
 
 use crate::primitives::clock::UtcMillis;
 use crate::primitives::plural::counted;
-use crate::primitives::shell;
+use crate::tools::cli::commands::verify::{faults, limits};
 use crate::tools::inspect::account::{Account, Damage, InstanceAccount};
 use crate::tools::inspect::verification::findings::Findings;
-use crate::tools::inspect::verification::profile::{Ending, Profile};
+use crate::tools::inspect::verification::profile::{Ending, Profile, Tail};
 use crate::tools::inspect::verification::source::Store;
 use crate::tools::inspect::verification::{Period, summary};
 
 /// The maximum number of gaps or damaged ranges listed. All are counted. With more instances than
 /// this, those of one name that are complete share a row.
-const LISTED_MAX: usize = 20;
+pub(super) const LISTED_MAX: usize = 20;
 /// The maximum number of hosts or names in one sentence.
-const NAMED_MAX: usize = 5;
+pub(super) const NAMED_MAX: usize = 5;
 /// What is shown for an unknown name, host or time.
 pub(super) const UNKNOWN: &str = "-";
 const HEAD: [&str; 9] =
@@ -25,20 +25,6 @@ const PERIOD_HEAD: [&str; HEAD.len()] =
     ["name", "host", "last heard", "run", "state", "records", "duplicates", "lost", "missing"];
 /// The columns from this one on have numbers.
 const FIRST_NUMBER: usize = 5;
-const WHY_UNKNOWN: &str = "An end is unknown while its process is still running, if it was killed or \
-    could not deliver\nand nobody has recovered it, or if the client or receiver is too old.\n\
-    To check running processes, give a period, such as --since 1h --until 1m.";
-const WHY_SILENT: &str = "A run falls silent if it was killed and nobody has recovered it, or if it \
-    cannot deliver.\nSo does an idle one if the client or receiver is too old, or its clock is behind.";
-const WHY_MISSING_IN_KAFKA: &str = "A run numbers the records of all its topics together, so pass \
-    the URL of each.\nMissing records may also be waiting: run `logdrive spool` on their host.";
-const WHY_UNCHECKED: &str = "Absent records may be much older than the period, if their run was \
-    idle.\nAn earlier --since finds them, unless retention has deleted them.";
-const WHY_REFUSED_IN_KAFKA: &str = "Kafka is not told when a call was refused, so the count includes \
-    the first report after the period.";
-const WHY_UNKNOWN_IN_KAFKA: &str = "Kafka is not told when a run ends or is idle, so a loss after \
-    its last record leaves no gap.\nTo find it, set watermarks.topic in the clients' URL and in \
-    this one.";
 
 /// One instance, or the complete instances of one name.
 type Group<'a> = Vec<(&'a InstanceAccount, &'a Profile)>;
@@ -70,17 +56,15 @@ pub(super) fn text(findings: &Findings) -> Result<String, fmt::Error> {
     list_damage(&mut out, "torn end (never acknowledged)", &account.torn)?;
     list_damage(&mut out, "set aside", &account.set_aside)?;
 
-    if findings.is_kafka() {
-        write_kafka_advice(&mut out, findings)?;
+    write_faults(&mut out, findings)?;
+    write_ended_services(&mut out, findings)?;
+    for limit in limits::of(findings) {
+        writeln!(out, "\n{limit}")?;
     }
-    if findings.store.has_watermarks() {
-        write_advice(&mut out, findings)?;
-    }
-    write_limits(&mut out, findings)?;
 
     if let Some(verdict) = summary::line(findings) {
         writeln!(out)?;
-        if verdict == summary::ALL_CLEAR {
+        if verdict.starts_with(summary::ALL_CLEAR) {
             writeln!(out, "There are {}.", summary::scope(findings))?;
         }
         writeln!(out, "{verdict}")?;
@@ -88,36 +72,32 @@ pub(super) fn text(findings: &Findings) -> Result<String, fmt::Error> {
     Ok(out)
 }
 
-/// Says what the verdict does not cover.
-fn write_limits(out: &mut String, findings: &Findings) -> fmt::Result {
-    for (name, problem) in findings.unreachable() {
-        writeln!(out, "\nThe receiver {name} cannot be read: {problem}")?;
+fn write_faults(out: &mut String, findings: &Findings) -> fmt::Result {
+    for (name, faults) in faults::by_name(findings) {
+        for fault in faults {
+            writeln!(out, "\n{}: {}", faults::service(name), fault.title)?;
+            // One sentence on each line keeps the lines short, and each command in one piece.
+            for sentence in fault.advice.iter().flat_map(|text| text.split_inclusive(". ")) {
+                writeln!(out, "  {}", sentence.trim_end())?;
+            }
+        }
+    }
+    Ok(())
+}
+
+fn write_ended_services(out: &mut String, findings: &Findings) -> fmt::Result {
+    let services = findings.services.iter();
+    let ended =
+        Vec::from_iter(services.filter_map(|(name, it)| Some((name, it.no_run_since_ms()?))));
+    if ended.is_empty() || findings.period.is_all_time() {
+        return Ok(());
     }
 
-    if !findings.pauses.is_empty() {
-        writeln!(out, "\nLines that a sidecar has not read leave no gap:")?;
+    writeln!(out, "\nIf these services should be running, check that they can deliver:")?;
+    for (name, end_ms) in ended.iter().take(LISTED_MAX) {
+        writeln!(out, "  {}: no run since {}", faults::service(name), UtcMillis(*end_ms))?;
     }
-    for pause in findings.pauses.iter().take(LISTED_MAX) {
-        writeln!(out, "  {}", summary::pause(pause))?;
-    }
-    list_rest(out, findings.pauses.len())?;
-
-    if let Some(time) = findings.expired_ms.map(UtcMillis) {
-        let cause = if findings.is_kafka() { "Retention or compaction" } else { "Retention" };
-        writeln!(out, "\n{cause} has reached {time}, so earlier gaps may go unnoticed.")?;
-    }
-    if findings.lost_earlier() > 0 {
-        let records = counted(findings.lost_earlier(), "earlier record");
-        writeln!(out, "\nThe loss of {records} was reported in this period; widen --since.")?;
-    }
-
-    if !findings.downtimes.is_empty() {
-        writeln!(out, "\nReceivers may not know of a run that began and ended in an outage:")?;
-    }
-    for times in findings.downtimes.iter().rev().take(LISTED_MAX) {
-        writeln!(out, "  {}", summary::downtime(times))?;
-    }
-    list_rest(out, findings.downtimes.len())
+    list_rest(out, ended.len())
 }
 
 /// Returns the instances of each row, ordered by name, host and time.
@@ -140,7 +120,10 @@ fn groups(findings: &Findings) -> Vec<Group<'_>> {
 
 fn is_complete(of: &InstanceAccount, profile: &Profile) -> bool {
     let has_faults = of.lost > 0 || of.missing > 0 || of.beyond > 0;
-    !profile.is_silent && profile.refused.is_empty() && !has_faults
+    !profile.is_silent()
+        && profile.tail != Tail::Expired
+        && profile.refused.is_empty()
+        && !has_faults
 }
 
 fn write_table(out: &mut String, groups: &[Group<'_>], period: Period) -> fmt::Result {
@@ -207,7 +190,7 @@ fn cells(group: &Group<'_>, period: Period) -> [String; HEAD.len()] {
 }
 
 fn state(group: &Group<'_>, period: Period) -> &'static str {
-    let is_silent = group.iter().any(|(_, profile)| profile.is_silent);
+    let is_silent = group.iter().any(|(_, profile)| profile.is_silent());
     if period.is_all_time() {
         return if is_silent { "UNKNOWN" } else { "known" };
     }
@@ -216,7 +199,7 @@ fn state(group: &Group<'_>, period: Period) -> &'static str {
         "SILENT"
     } else if group.iter().all(|(_, profile)| profile.ending == Ending::Known) {
         "ended"
-    } else if group.iter().any(|(_, profile)| profile.has_unknown_tail) {
+    } else if group.iter().any(|(_, profile)| profile.has_unknown_tail()) {
         "unknown"
     } else {
         "running"
@@ -244,78 +227,8 @@ fn write_details(out: &mut String, of: &InstanceAccount, profile: &Profile) -> f
     {
         writeln!(out, "  {} records more than the {expected} that were expected", of.beyond)?;
     }
-    if profile.is_silent && profile.ending == Ending::RingsLost {
+    if profile.is_silent() && profile.ending == Ending::RingsLost {
         writeln!(out, "  its rings were lost, as in a reboot, with any records that they held")?;
-    }
-    Ok(())
-}
-
-/// Says why ends are unknown or records are missing, and where to look for the records.
-fn write_advice(out: &mut String, findings: &Findings) -> fmt::Result {
-    let is_unexplained = |profile: &Profile| profile.is_silent && profile.ending == Ending::Unknown;
-    let mut hosts_by_name = BTreeMap::<&str, BTreeSet<String>>::new();
-    for (of, profile) in findings.instances() {
-        // A run that has not even a loss at the receivers was found on this host.
-        let is_unheard = profile.is_silent && of.records == 0 && of.lost == 0;
-        if is_unexplained(profile) || of.missing > 0 || is_unheard {
-            let hosts = hosts_by_name.entry(&profile.name).or_default();
-            if !profile.host.is_empty() {
-                hosts.insert(profile.host.clone());
-            }
-        }
-    }
-
-    if hosts_by_name.is_empty() {
-        return Ok(());
-    }
-
-    writeln!(out)?;
-    if findings.account.missing() > 0 && !findings.is_kafka() {
-        writeln!(out, "Missing records may be in a spool, or in another receiver's directory.")?;
-    }
-    if findings.instances().any(|(_, profile)| is_unexplained(profile)) {
-        writeln!(out, "{}", if findings.period.is_all_time() { WHY_UNKNOWN } else { WHY_SILENT })?;
-    }
-    if findings.instances().any(|(_, profile)| profile.is_still_silent) {
-        writeln!(out, "A run that is gone for good counts until --forget-silent has passed.")?;
-    }
-
-    for (name, hosts) in hosts_by_name {
-        let hosts = if hosts.is_empty() { "its host".to_owned() } else { some_of(&hosts) };
-        let name = shell::flag("--name", if name.is_empty() { "NAME" } else { name });
-        writeln!(
-            out,
-            "On {hosts}, run `logdrive spool {name}`, and then `logdrive drain {name}`."
-        )?;
-    }
-    writeln!(
-        out,
-        "If they find nothing, the spool was erased, as by a reboot, or drained elsewhere."
-    )
-}
-
-fn write_kafka_advice(out: &mut String, findings: &Findings) -> fmt::Result {
-    if findings.account.missing() > 0 {
-        writeln!(out, "\n{WHY_MISSING_IN_KAFKA}")?;
-    }
-    if findings.unchecked() > 0 && findings.expired_ms.is_none() {
-        writeln!(out, "\n{WHY_UNCHECKED}")?;
-    }
-    if findings.store.has_watermarks() {
-        if findings.instances().any(|(_, it)| it.is_silent && !it.has_watermarks) {
-            writeln!(out, "\nEach client needs watermarks.topic, and the right to write to it.")?;
-        }
-        return Ok(());
-    }
-
-    if findings.refused() > 0 && !findings.period.is_all_time() {
-        writeln!(out, "\n{WHY_REFUSED_IN_KAFKA}")?;
-    }
-    if findings.silent() > 0 || findings.unknown_tails() > 0 {
-        writeln!(out, "\n{WHY_UNKNOWN_IN_KAFKA}")?;
-    }
-    if findings.silent() > 0 {
-        writeln!(out, "To check only for gaps, give a period, such as --since 1h --until 1m.")?;
     }
     Ok(())
 }

@@ -1,23 +1,23 @@
 //! `verify --watch`: repeats the check, and serves its latest result as metrics and a page.
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::error::Error;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
-use crate::primitives::clock::{Clock, UtcMillis};
+use crate::primitives::clock::Clock;
 use crate::stats::delivery::Condition;
 use crate::stats::problem::ProblemKind;
 use crate::sys::sync::mutex::Mutex;
-use crate::tools::cli::commands::verify::service::{HEAD, Service};
-use crate::tools::cli::commands::verify::{Arguments, check, json};
+use crate::tools::cli::commands::verify::{Arguments, check, faults, json, page};
 use crate::tools::cli::metrics::Kind::Gauge;
 use crate::tools::cli::metrics::table::Table;
 use crate::tools::cli::metrics::{Page, Sample};
 use crate::tools::cli::stored::Stored;
 use crate::tools::cli::{Outcome, metrics};
 use crate::tools::consumer::kafka;
+use crate::tools::inspect::verification::counts::Counts;
 use crate::tools::inspect::verification::findings::{Findings, Verdict};
 use crate::tools::inspect::verification::source::Server;
 use crate::tools::inspect::verification::summary;
@@ -31,10 +31,8 @@ const LOGGED_MAX: usize = 20;
 
 /// What the metrics show of one check.
 struct Report {
-    services: BTreeMap<String, Service>,
+    findings: Findings,
     table: Table,
-    damaged: usize,
-    downtime_ms: i64,
     checked_ms: i64,
     /// The verdict, unless it is good.
     problem: Option<String>,
@@ -71,6 +69,7 @@ pub(super) fn run(
     }
     service::notify_ready();
 
+    let mut advised = BTreeSet::new();
     loop {
         let start = clock.moment();
         match check::run(arguments, stored, verifier, clock) {
@@ -78,12 +77,14 @@ pub(super) fn run(
                 let line =
                     summary::line(&findings).or_else(|| super::why_empty(&findings, arguments));
                 let line = line.unwrap_or_default();
-                let report = Report::new(&findings, &line, clock.wall_ms());
+                let text =
+                    if arguments.json { json::line(&findings)? } else { format!("{line}\n") };
+                stdio::print(&text)?;
+                advised = log_faults(&findings, &advised);
 
-                stdio::print(&if arguments.json { json::line(&findings)? } else { line + "\n" })?;
-                report.log_faults();
-                *state.lock() =
-                    State { report: Some(report), servers: findings.servers, error: None };
+                let servers = findings.servers.clone();
+                let report = Report::new(findings, line, clock.wall_ms());
+                *state.lock() = State { report: Some(report), servers, error: None };
             }
             // At the start, it is more likely a mistake than an outage.
             Err(error) if state.lock().report.is_none() && !arguments.keep_trying => {
@@ -104,60 +105,60 @@ pub(super) fn run(
     }
 }
 
-impl Report {
-    fn new(findings: &Findings, line: &str, now_ms: i64) -> Self {
-        let period = findings.period;
-        let services = Service::all(findings);
-        let mut rows = Vec::from_iter(services.iter().map(|(name, it)| it.row(name, findings)));
-        rows.sort_by_key(|row| row.class == "up");
+/// Names the hosts at fault on standard error, so that the output has only the verdicts. Returns
+/// the advice for them, which it logs unless it was `advised` by the previous check.
+fn log_faults(findings: &Findings, advised: &BTreeSet<String>) -> BTreeSet<String> {
+    let mut all_advice = BTreeSet::new();
+    for (name, faults) in faults::by_name(findings).into_iter().take(LOGGED_MAX) {
+        let name = faults::service(name);
+        let titles = Vec::from_iter(faults.iter().map(|fault| fault.title.as_str()));
+        stdio::remark(format_args!("logdrive: {name}: {}", titles.join("; ")));
 
-        let [since, until] = [period.since_ms, period.until_ms].map(UtcMillis);
-        let caption = match findings.verdict() {
-            Verdict::Complete => format!("From {since}, {line}"),
-            Verdict::Incomplete | Verdict::Lost | Verdict::Empty | Verdict::Unknown => {
-                format!("From {since} to {until}")
+        for text in faults.iter().flat_map(|fault| &fault.advice) {
+            let advice = format!("{name}: {text}");
+            if !advised.contains(&advice) {
+                stdio::remark(format_args!("logdrive: {advice}"));
             }
-        };
-
-        let downtimes = findings.downtimes.iter();
-        let lengths =
-            downtimes.map(|it| it.end.min(period.until_ms) - it.start.max(period.since_ms));
-        Self {
-            services,
-            table: Table { caption, head: HEAD, rows },
-            damaged: findings.account.damaged.len(),
-            downtime_ms: lengths.sum(),
-            checked_ms: now_ms,
-            problem: (findings.verdict() != Verdict::Complete).then(|| line.to_owned()),
+            all_advice.insert(advice);
         }
     }
+    all_advice
+}
 
-    /// Names the hosts at fault on standard error, so that the output has only the verdicts.
-    fn log_faults(&self) {
-        let all = self.services.iter().map(|(name, service)| (name, service.fault_texts()));
-        for (name, texts) in all.filter(|(_, texts)| !texts.is_empty()).take(LOGGED_MAX) {
-            let name = if name.is_empty() { "an unknown service" } else { name };
-            stdio::remark(format_args!("logdrive: {name}: {}", texts.join("; ")));
-        }
+impl Report {
+    fn new(findings: Findings, line: String, checked_ms: i64) -> Self {
+        let table = page::table(&findings, &line);
+        let problem = (findings.verdict() != Verdict::Complete).then_some(line);
+        Self { findings, table, checked_ms, problem }
+    }
+
+    /// Alert rules with `absent` need the series of a service to vanish when it leaves the period.
+    fn services_in_period(&self) -> impl Iterator<Item = (&String, &Counts)> {
+        self.findings.services.iter().filter(|(_, counts)| counts.is_in_period())
+    }
+
+    fn by_name(&self, value: impl Fn(&Counts) -> f64) -> impl Iterator<Item = Sample<'_>> {
+        self.services_in_period().map(move |(name, counts)| named(name, value(counts)))
+    }
+
+    fn downtime_ms(&self) -> i64 {
+        let period = self.findings.period;
+        let times = self.findings.outages.iter().map(|outage| &outage.times);
+        times.map(|it| it.end.min(period.until_ms) - it.start.max(period.since_ms)).sum()
     }
 
     fn add_to(&self, page: &mut Page) {
-        let by_name = |value: fn(&Service) -> f64| {
-            let services = self.services.iter();
-            services
-                .map(move |(name, it)| Sample { labels: vec![("name", name)], value: value(it) })
-        };
-
-        let help = "The time up to which the period's records are all stored.";
-        let times = by_name(|it| seconds(it.complete_until_ms));
+        let findings = &self.findings;
+        let help = "The time up to which the runs that reached the server are complete.";
+        let times = self.by_name(|it| seconds(findings.complete_until_ms_of(it)));
         page.add("verify_complete_timestamp_seconds", Gauge, help, times);
 
-        let lost = self.services.iter().flat_map(|(name, it)| {
+        let lost = self.services_in_period().flat_map(|(name, it)| {
             let counts = [
                 ("missing", it.missing),
-                ("dropped", it.dropped),
+                ("dropped", it.lost),
                 ("refused", it.refused),
-                ("earlier", it.earlier),
+                ("earlier", it.lost_earlier),
                 ("unchecked", it.unchecked),
             ];
             counts.map(|(reason, count)| Sample {
@@ -167,20 +168,35 @@ impl Report {
         });
         page.add("verify_lost_records", Gauge, "Records that were lost in the period.", lost);
 
-        page.add("verify_runs", Gauge, "Runs in the period.", by_name(|it| it.runs as f64));
+        page.add("verify_runs", Gauge, "Runs in the period.", self.by_name(|it| it.runs as f64));
+        let live = findings.services.iter().map(|(name, it)| named(name, it.live_runs as f64));
+        page.add("verify_live_runs", Gauge, "Runs that were heard of after the period.", live);
         let help = "Runs that fell silent in the period.";
-        page.add("verify_silent_runs", Gauge, help, by_name(|it| it.silent as f64));
+        page.add("verify_silent_runs", Gauge, help, self.by_name(|it| it.newly_silent as f64));
         let help = "Runs that fell silent before the period, and still are.";
-        page.add("verify_still_silent_runs", Gauge, help, by_name(|it| it.still_silent as f64));
-        let help = "Runs whose last records cannot be checked without watermarks.topic.";
-        page.add("verify_unknown_tails", Gauge, help, by_name(|it| it.unknown_tails as f64));
+        page.add(
+            "verify_still_silent_runs",
+            Gauge,
+            help,
+            self.by_name(|it| it.still_silent as f64),
+        );
+        let help = "Runs whose last records cannot be checked for lack of watermarks.";
+        page.add("verify_unknown_tails", Gauge, help, self.by_name(|it| it.unknown_tails() as f64));
         let help = "Times in the period in which a sidecar may not have read its sources.";
-        page.add("verify_pauses", Gauge, help, by_name(|it| it.pauses as f64));
+        page.add("verify_pauses", Gauge, help, self.by_name(|it| it.pauses as f64));
 
         let help = "Corrupt places in the period's data.";
-        page.add("verify_damaged_places", Gauge, help, single(self.damaged as f64));
-        let help = "How long all receivers were down in the period.";
-        page.add("verify_downtime_seconds", Gauge, help, single(seconds(self.downtime_ms)));
+        page.add(
+            "verify_damaged_places",
+            Gauge,
+            help,
+            single(findings.account.damaged.len() as f64),
+        );
+        let help = "How long all receivers were down, or every live run missed its watermarks.";
+        page.add("verify_downtime_seconds", Gauge, help, single(seconds(self.downtime_ms())));
+        let help = "Whether watermarks.topic has lost watermarks that the check needs.";
+        let has_expired = findings.is_kafka() && findings.watermarks_expired_ms.is_some();
+        page.add("verify_watermarks_expired", Gauge, help, single(has_expired.into()));
         let help = "When the last check came to a result.";
         page.add("verify_checked_timestamp_seconds", Gauge, help, single(seconds(self.checked_ms)));
 
@@ -192,8 +208,7 @@ impl Report {
 impl State {
     fn page(&self) -> Page {
         let mut page = Page::default();
-        let caption = "There is no result yet".to_owned();
-        page.table = Some(Table { caption, head: HEAD, rows: Vec::new() });
+        page.table = Some(page::without_result());
         match &self.report {
             Some(report) => report.add_to(&mut page),
             None if self.error.is_some() => {}
@@ -211,6 +226,10 @@ impl State {
         page.add("verify_source_up", Gauge, "Whether the last check could read it.", samples);
         page
     }
+}
+
+fn named(name: &str, value: f64) -> Sample<'_> {
+    Sample { labels: vec![("name", name)], value }
 }
 
 fn single(value: f64) -> [Sample<'static>; 1] {

@@ -3,6 +3,7 @@
 //!
 //! tests/cli/periods.rs checks the rules of these clients and receivers with real processes.
 
+mod outages;
 mod run;
 mod store;
 
@@ -15,6 +16,7 @@ use crate::tools::inspect::verification::Period;
 use crate::tools::inspect::verification::directories::Directories;
 use crate::tools::inspect::verification::findings::{Findings, Verdict};
 use crate::tools::inspect::verification::grid::Motion;
+use crate::tools::inspect::verification::outages::OutageKind;
 use crate::tools::inspect::verification::verifier::{Request, Verifier};
 use run::{Run, Service, WATERMARK_MS};
 use std::path::PathBuf;
@@ -139,6 +141,7 @@ impl Fleet {
         let period = Period { since_ms: now_ms - since_ms, until_ms: now_ms - until_ms };
         let findings = verify(&self.stores, period);
         assert!(findings.account.damaged.is_empty());
+        assert!(findings.outages.iter().all(|it| it.kind == OutageKind::ReceiversDown));
         for run in &self.runs {
             compare(run, &findings, self.now_ms - KEEP + 65_000);
         }
@@ -192,7 +195,7 @@ fn compare(run: &Run, findings: &Findings, kept_ms: i64) {
         return assert!(is_unheard || has_nothing && !is_silent, "left out: {context}");
     };
     let lost = of.lost + of.missing;
-    assert_eq!(profile.is_silent, is_silent, "{context}");
+    assert_eq!(profile.is_silent(), is_silent, "{context}");
     assert!(lost <= run.absent(&widened).len() as u64, "false alarm: {context}");
     assert!(profile.refused_total() <= run.refused(&widened), "false alarm: {context}");
     if !is_silent {
@@ -261,6 +264,7 @@ fn a_moving_period_agrees_with_an_independent_count_without_beginning_anew() {
             let findings = Findings::new(verifier.conclude().unwrap(), None);
             assert!((0..MINUTE).contains(&(period.since_ms - findings.period.since_ms)));
             assert_eq!(findings.period.until_ms, period.until_ms);
+            assert!(findings.outages.iter().all(|it| it.kind == OutageKind::ReceiversDown));
             for run in &fleet.runs {
                 compare(run, &findings, START);
             }
@@ -281,13 +285,52 @@ fn a_silent_run_counts_until_it_returns_or_has_an_end_or_is_forgotten() {
         let stores = [Store::new(root.path().to_owned(), HOUR)];
         let mut run = Run::new(0, USUAL, START);
         stores[0].tell(&run.untold[0], START);
-        assert_eq!(verify(&stores, up_to(later)).silent(), 1);
-        assert_eq!(verify(&stores, up_to(START + SILENCE + 1)).silent(), 0);
+        assert_eq!(verify(&stores, up_to(later)).totals.silent(), 1);
+        assert_eq!(verify(&stores, up_to(START + SILENCE + 1)).totals.silent(), 0);
 
         run.state(kind, time_ms);
         stores[0].tell(&run.untold[1], told_ms);
-        assert_eq!(verify(&stores, up_to(later)).silent(), 0, "{kind:?}");
+        assert_eq!(verify(&stores, up_to(later)).totals.silent(), 0, "{kind:?}");
     }
+}
+
+#[test]
+fn the_example_in_the_documentation_holds() {
+    let root = tempfile::tempdir_in("/dev/shm").unwrap();
+    let mut stores = [Store::new(root.path().to_owned(), HOUR)];
+    let at = |second: i64| START + 1_000 * second;
+    let watermark = Run::new(0, USUAL, START).untold.remove(0);
+    for number in [0, 1, 2, 4, 5] {
+        let timestamp_ms = at(10 * number as i64);
+        let sent = Sent { instance: watermark.instance, number, timestamp_ms, report: None };
+        stores[0].append(&sent, timestamp_ms);
+    }
+    for (second, records) in [(12, 2), (27, 3), (42, 5), (57, 6)] {
+        let time_ms = at(second);
+        stores[0].tell(&End { records, time_ms: Some(time_ms), ..watermark.clone() }, time_ms);
+    }
+
+    let first = verify(&stores, Period { since_ms: at(15), until_ms: at(45) });
+    assert_eq!([first.account.instances[0].records, first.totals.missing], [2, 1]);
+    assert_eq!((first.totals.silent(), first.complete_until_ms()), (0, Some(at(20))));
+
+    let second = verify(&stores, Period { since_ms: at(45), until_ms: at(70) });
+    assert_eq!([second.account.instances[0].records, second.totals.missing], [1, 0]);
+    assert_eq!((second.totals.silent(), second.complete_until_ms()), (1, Some(at(57))));
+}
+
+#[test]
+fn a_receiver_that_begins_later_than_the_others_is_new_in_that_period() {
+    let root = tempfile::tempdir_in("/dev/shm").unwrap();
+    let stores = [0, TICK, HOUR].map(|delay_ms| {
+        let mut store = Store::new(root.path().join(delay_ms.to_string()), HOUR);
+        store.uptime.poll(START + delay_ms).unwrap();
+        store
+    });
+
+    let new_since = |since_ms| verify(&stores, Period { since_ms, until_ms: CALM }).new_receivers;
+    assert_eq!(new_since(START), [stores[2].dir.display().to_string()]);
+    assert!(new_since(START + 2 * HOUR).is_empty());
 }
 
 #[test]
@@ -366,5 +409,5 @@ fn a_run_whose_clock_is_behind_is_not_left_out() {
     let store = Store::new(root.path().to_owned(), HOUR);
     store.tell(&Run::new(0, USUAL, START).untold[0], START + 30 * MINUTE);
     let period = Period { since_ms: START + 20 * MINUTE, until_ms: START + 40 * MINUTE };
-    assert_eq!(verify(&[store], period).silent(), 1);
+    assert_eq!(verify(&[store], period).totals.silent(), 1);
 }

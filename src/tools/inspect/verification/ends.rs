@@ -14,7 +14,7 @@ pub(super) struct Count {
 }
 
 #[derive(Default)]
-pub(super) struct Statements {
+pub(super) struct InstanceEnds {
     /// The most definite kind of end.
     pub kind: Option<EndKind>,
     /// The highest count.
@@ -29,9 +29,9 @@ pub(super) struct Statements {
     counts: Series<Extremes<Count>>,
     /// The counts with which it has ended.
     final_counts: Series<Extremes<u64>>,
-    /// The statements that leave open what it has logged since.
+    /// The ends and watermarks that leave open what it has logged since.
     doubts: Series<()>,
-    /// The statements that its rings were damaged.
+    /// The ends which say that its rings were damaged.
     damage: Series<()>,
 }
 
@@ -45,7 +45,7 @@ pub(super) fn is_count(end: &End) -> bool {
     end.time_ms.is_some() || end.kind == EndKind::Exact
 }
 
-impl Statements {
+impl InstanceEnds {
     pub(super) fn add(&mut self, end: &End, grid: &Grid) {
         let time_ms = time_of(end);
         self.kind = self.kind.max(Some(end.kind));
@@ -120,8 +120,11 @@ impl Statements {
     /// Returns whether it has sent a watermark since `time_ms`, and no later end before `period`.
     pub(super) fn is_open_since(&self, time_ms: i64, period: Period) -> bool {
         let Some(watermark_ms) = self.watermark_ms else { return false };
+
+        // An end from recovery is dated by another clock, and so may seem to precede the watermark.
         let following = watermark_ms.saturating_sub(CLOCK_LEAD_MS_MAX)..period.since_ms;
-        watermark_ms >= time_ms && !self.ended_ms.is_some_and(|it| following.contains(&it))
+        let has_ended = self.ended_ms.is_some_and(|it| following.contains(&it));
+        watermark_ms >= time_ms && !has_ended
     }
 
     /// Returns whether the records below `end` were accepted well before `time_ms`.
