@@ -344,3 +344,17 @@ fn doctor_reports_connection_status_and_sends_a_test_record() {
 fn path(path: &Path) -> &str {
     path.to_str().unwrap()
 }
+
+#[test]
+fn every_example_alert_has_a_severity_and_links_to_a_section_of_the_manual() {
+    let read = |path| std::fs::read_to_string(format!("{}/{path}", env!("CARGO_MANIFEST_DIR")));
+    let rules = include_str!("../../examples/integrations/prometheus/alarms.yml");
+    for rule in rules.split_once("- alert:").unwrap().1.split("- alert:") {
+        assert!(rule.contains("labels: {severity: "), "{rule}");
+
+        let link = rule.split_once("runbook_url: ").unwrap().1.lines().next().unwrap();
+        let (page, anchor) = link.split_once('#').unwrap();
+        let text = read(page).unwrap().to_lowercase().replace(' ', "-").replace('?', "");
+        assert!(text.contains(&format!("#-{anchor}\n")), "{link}");
+    }
+}

@@ -42,66 +42,76 @@ tests:
       - eval_time: 11m
         alertname: LogDeliveryDegraded
         exp_alerts:
-          - exp_labels: {instance: web5, kind: degraded}
+          - exp_labels: {instance: web5, kind: degraded, severity: warning}
             exp_annotations:
               summary: "web5 is degraded; see its status page"
+              runbook_url: docs/monitoring.md#problems
       - eval_time: 14m
         alertname: LogReceiverDown
         exp_alerts:
-          - exp_labels: {address: "r2:9092"}
+          - exp_labels: {address: "r2:9092", severity: warning}
             exp_annotations:
               summary: "no client can deliver to r2:9092"
+              runbook_url: docs/troubleshooting.md#records-are-not-arriving
       - eval_time: 20m
         alertname: LogReceiverNotReady
         exp_alerts:
-          - exp_labels: {instance: relay1}
+          - exp_labels: {instance: relay1, severity: warning}
             exp_annotations:
               summary: "relay1 cannot take records; see its /ready"
+              runbook_url: docs/monitoring.md#health-checks
       - eval_time: 30m
         alertname: LogDeliveryStopped
         exp_alerts:
-          - exp_labels: {instance: relay1, kind: offline}
+          - exp_labels: {instance: relay1, kind: offline, severity: critical}
             exp_annotations:
               summary: "relay1 is in state offline; see its status page"
-          - exp_labels: {instance: web4, kind: stalled}
+              runbook_url: docs/troubleshooting.md#records-are-not-arriving
+          - exp_labels: {instance: web4, kind: stalled, severity: critical}
             exp_annotations:
               summary: "web4 is in state stalled; see its status page"
+              runbook_url: docs/troubleshooting.md#records-are-not-arriving
       - eval_time: 2m
         alertname: LogQueueBlocked
         exp_alerts:
-          - exp_labels: {instance: web3, topic: audit, cause: no leader}
+          - exp_labels: {instance: web3, topic: audit, cause: no leader, severity: warning}
             exp_annotations:
               summary: "web3 cannot deliver to audit: no leader"
+              runbook_url: docs/troubleshooting.md#records-are-not-arriving
       - eval_time: 11m
         alertname: LogDeliveryStopped
         exp_alerts:
-          - exp_labels: {instance: web4, kind: stalled}
+          - exp_labels: {instance: web4, kind: stalled, severity: critical}
             exp_annotations:
               summary: "web4 is in state stalled; see its status page"
+              runbook_url: docs/troubleshooting.md#records-are-not-arriving
       - eval_time: 10m
         alertname: LogRecordsLate
       - eval_time: 16m
         alertname: LogRecordsLate
         exp_alerts:
-          - exp_labels: {instance: web1, name: shop}
+          - exp_labels: {instance: web1, name: shop, severity: warning}
             exp_annotations:
               summary: "shop on web1 is more than 5 minutes behind"
+              runbook_url: docs/troubleshooting.md#records-are-not-arriving
       - eval_time: 20m
         alertname: LogRecordsLate
       - eval_time: 8m
         alertname: LogSpoolNearlyFull
         exp_alerts:
-          - exp_labels: {instance: web1, name: shop}
+          - exp_labels: {instance: web1, name: shop, severity: critical}
             exp_annotations:
               summary: "shop on web1 has a spool that is over 80 % full"
+              runbook_url: docs/troubleshooting.md#records-are-not-arriving
       - eval_time: 15m
         alertname: LogSpoolNearlyFull
       - eval_time: 17m
         alertname: LogRecordsLeft
         exp_alerts:
-          - exp_labels: {instance: web1, name: batch}
+          - exp_labels: {instance: web1, name: batch, severity: warning}
             exp_annotations:
               summary: "batch on web1 exited and left waiting records"
+              runbook_url: docs/troubleshooting.md#a-service-has-died
       - eval_time: 25m
         alertname: LogRecordsLeft
       - eval_time: 15m
@@ -109,31 +119,35 @@ tests:
       - eval_time: 25m
         alertname: LogReceiverDiskFull
         exp_alerts:
-          - exp_labels: {instance: logs1}
+          - exp_labels: {instance: logs1, severity: critical}
             exp_annotations:
               summary: "logs1 has less than 5 % of its disk free"
+              runbook_url: docs/receivers.md#retention-and-compression
       - eval_time: 5m
         alertname: LogReceiversAway
       - eval_time: 8m
         alertname: LogReceiversAway
         exp_alerts:
-          - exp_labels: {instance: web1, name: shop}
+          - exp_labels: {instance: web1, name: shop, severity: warning}
             exp_annotations:
               summary: "web1 reaches no receiver; its records wait in the spool"
+              runbook_url: docs/troubleshooting.md#records-are-not-arriving
       - eval_time: 20m
         alertname: LogReceiversAway
       - eval_time: 12m
         alertname: LogRecordsLost
         exp_alerts:
-          - exp_labels: {instance: web1, name: shop, reason: quota}
+          - exp_labels: {instance: web1, name: shop, reason: quota, severity: critical}
             exp_annotations:
               summary: "shop on web1 lost records: quota"
+              runbook_url: docs/troubleshooting.md#records-are-refused-or-dropped
       - eval_time: 12m
         alertname: LogRecordsDamaged
         exp_alerts:
-          - exp_labels: {instance: web1, name: shop}
+          - exp_labels: {instance: web1, name: shop, severity: critical}
             exp_annotations:
               summary: "web1 lost records to corruption; check its disk"
+              runbook_url: docs/troubleshooting.md#records-are-refused-or-dropped
       - eval_time: 30m
         alertname: LogRecordsLost
       - eval_time: 30m
@@ -152,15 +166,17 @@ tests:
       - eval_time: 10m
         alertname: LogIncomplete
         exp_alerts:
-          - exp_labels: {instance: logs1, name: shop, reason: missing}
+          - exp_labels: {instance: logs1, name: shop, reason: missing, severity: critical}
             exp_annotations:
               summary: "the log of shop lacks records: missing"
+              runbook_url: docs/troubleshooting.md#with-receivers
       - eval_time: 10m
         alertname: LogRunSilent
         exp_alerts:
-          - exp_labels: {instance: logs1, name: shop}
+          - exp_labels: {instance: logs1, name: shop, severity: critical}
             exp_annotations:
               summary: "a run of shop fell silent, so its last records may be lost"
+              runbook_url: docs/monitoring.md#a-run-is-silent
       - eval_time: 20m
         alertname: LogRunSilent
       - eval_time: 30m
@@ -168,9 +184,10 @@ tests:
       - eval_time: 40m
         alertname: LogNotVerified
         exp_alerts:
-          - exp_labels: {instance: logs1}
+          - exp_labels: {instance: logs1, severity: warning}
             exp_annotations:
               summary: "logs1 cannot verify the log; see its status page"
+              runbook_url: docs/monitoring.md#is-the-log-complete
   # A job loses records before its first scrape. Later, the scrapes fail for ten minutes.
   - interval: 1m
     input_series:
@@ -188,41 +205,46 @@ tests:
       - eval_time: 11m
         alertname: LogRecordsLost
         exp_alerts:
-          - exp_labels: {instance: web1, name: job, reason: quota}
+          - exp_labels: {instance: web1, name: job, reason: quota, severity: critical}
             exp_annotations:
               summary: "job on web1 lost records: quota"
+              runbook_url: docs/troubleshooting.md#records-are-refused-or-dropped
       - eval_time: 33m
         alertname: LogRecordsLost
       - eval_time: 11m
         alertname: LogRecordsDamaged
         exp_alerts:
-          - exp_labels: {instance: web1, name: job}
+          - exp_labels: {instance: web1, name: job, severity: critical}
             exp_annotations:
               summary: "web1 lost records to corruption; check its disk"
+              runbook_url: docs/troubleshooting.md#records-are-refused-or-dropped
       - eval_time: 33m
         alertname: LogRecordsDamaged
       - eval_time: 11m
         alertname: LogRecordsLostFromMemory
         exp_alerts:
-          - exp_labels: {instance: web1, name: job, cause: lost_at_close}
+          - exp_labels: {instance: web1, name: job, cause: lost_at_close, severity: critical}
             exp_annotations:
               summary: "job on web1 lost records: lost_at_close"
+              runbook_url: docs/troubleshooting.md#records-are-refused-or-dropped
       - eval_time: 33m
         alertname: LogRecordsLostFromMemory
       - eval_time: 11m
         alertname: LogRecordsRefused
         exp_alerts:
-          - exp_labels: {instance: web1, name: job, reason: spool_full}
+          - exp_labels: {instance: web1, name: job, reason: spool_full, severity: critical}
             exp_annotations:
               summary: "web1 is refusing records: spool_full"
+              runbook_url: docs/troubleshooting.md#records-are-refused-or-dropped
       - eval_time: 33m
         alertname: LogRecordsRefused
       - eval_time: 11m
         alertname: LogFileLost
         exp_alerts:
-          - exp_labels: {instance: web1, name: job}
+          - exp_labels: {instance: web1, name: job, severity: critical}
             exp_annotations:
               summary: "web1 could not read a log file to its end"
+              runbook_url: docs/sidecar-reference.md#following-files
       - eval_time: 33m
         alertname: LogFileLost
   # A rolling upgrade, with a new verifier pod, and a job that ends.
@@ -236,6 +258,12 @@ tests:
         values: "1x10 stale"
       - series: 'logdrive_verify_runs{job="logdrive", instance="new", name="sidecar"}'
         values: "_x13 3x50"
+      - series: 'logdrive_verify_live_runs{job="logdrive", instance="new", name="job"}'
+        values: "_x13 0x50"
+      - series: 'logdrive_verify_live_runs{job="logdrive", instance="old", name="shop"}'
+        values: "1x10 stale"
+      - series: 'logdrive_verify_live_runs{job="logdrive", instance="new", name="shop"}'
+        values: "_x13 1 0 1x48"
       - series: 'logdrive_verify_source_up{instance="new", source="r1"}'
         values: "_x13 0x6 1x40"
       - series: 'logdrive_verify_pauses{instance="new", name="sidecar"}'
@@ -272,52 +300,62 @@ tests:
     alert_rule_test:
       - eval_time: 62m
         alertname: LogRunSilent
+      - eval_time: 70m
+        alertname: LogRunStillSilent
         exp_alerts:
-          - exp_labels: {instance: logs1, name: shop}
+          - exp_labels: {instance: logs1, name: shop, severity: warning}
             exp_annotations:
-              summary: "a run of shop fell silent, so its last records may be lost"
+              summary: "a run of shop that fell silent earlier has not returned"
+              runbook_url: docs/monitoring.md#a-run-is-silent
       - eval_time: 11m
         alertname: LogSidecarPaused
         exp_alerts:
-          - exp_labels: {instance: logs1, name: sidecar}
+          - exp_labels: {instance: logs1, name: sidecar, severity: warning}
             exp_annotations:
               summary: "sidecar may not have read all lines; the verifier names the hosts"
+              runbook_url: docs/sidecar-reference.md#while-the-sidecar-is-stopped
       - eval_time: 11m
         alertname: LogReceiversWereDown
         exp_alerts:
-          - exp_labels: {instance: logs1}
+          - exp_labels: {instance: logs1, severity: warning}
             exp_annotations:
-              summary: "all receivers were down, so a job of that time may have left no trace"
+              summary: "no client was heard for a while, so a job of that time may have left no trace"
+              runbook_url: docs/monitoring.md#there-was-an-outage
       - eval_time: 11m
         alertname: LogStoreNotRead
         exp_alerts:
-          - exp_labels: {instance: logs1, source: r1}
+          - exp_labels: {instance: logs1, source: r1, severity: warning}
             exp_annotations:
               summary: "r1 does not answer the verifier"
+              runbook_url: docs/monitoring.md#is-the-log-complete
       - eval_time: 121m
         alertname: LogTailsUnknown
         exp_alerts:
-          - exp_labels: {instance: logs1}
+          - exp_labels: {instance: logs1, severity: warning}
             exp_annotations:
               summary: "idle and cut-off runs look alike to logs1; set watermarks.topic"
+              runbook_url: docs/kafka.md#watermarks
       - eval_time: 11m
         alertname: LogPodsNotWatched
         exp_alerts:
-          - exp_labels: {instance: node1}
+          - exp_labels: {instance: node1, severity: warning}
             exp_annotations:
               summary: "node1 cannot watch pods, so new ones get no metadata or opt-out"
+              runbook_url: docs/sidecar.md#pod-metadata
       - eval_time: 11m
         alertname: LogFilesPossiblyUnread
         exp_alerts:
-          - exp_labels: {instance: node1}
+          - exp_labels: {instance: node1, severity: warning}
             exp_annotations:
               summary: "node1 may have missed files while it was away; see its log"
+              runbook_url: docs/sidecar-reference.md#while-the-sidecar-is-stopped
       - eval_time: 11m
         alertname: LogFiguresMissing
         exp_alerts:
-          - exp_labels: {instance: node2, app_kubernetes_io_name: logdrive}
+          - exp_labels: {instance: node2, app_kubernetes_io_name: logdrive, severity: warning}
             exp_annotations:
               summary: "node2 cannot be scraped"
+              runbook_url: docs/monitoring.md#prometheus-and-the-status-page
   # All runs vanish, and later the verifier.
   - interval: 1m
     input_series:
@@ -329,14 +367,52 @@ tests:
       - eval_time: 30m
         alertname: LogRunsAbsent
         exp_alerts:
-          - exp_labels: {job: logdrive}
+          - exp_labels: {job: logdrive, severity: warning}
             exp_annotations:
               summary: "the verifier finds no run at all, so every client may be cut off"
+              runbook_url: docs/monitoring.md#a-service-has-no-run
       - eval_time: 30m
         alertname: LogVerifierAbsent
       - eval_time: 60m
         alertname: LogVerifierAbsent
         exp_alerts:
-          - exp_labels: {job: logdrive}
+          - exp_labels: {job: logdrive, severity: warning}
             exp_annotations:
               summary: "the verifier's metrics have vanished"
+              runbook_url: docs/monitoring.md#is-the-log-complete
+  # A deploy never connects, and its series vanishes later. Watermarks have expired too.
+  - interval: 1m
+    input_series:
+      - series: 'logdrive_verify_live_runs{job="logdrive", name="shop"}'
+        values: "1x10 0x2 stale"
+      - series: 'logdrive_verify_checked_timestamp_seconds{job="logdrive"}'
+        values: "0+60x40"
+      - series: 'logdrive_verify_watermarks_expired{instance="logs1"}'
+        values: "1x40"
+    alert_rule_test:
+      - eval_time: 16m
+        alertname: LogServiceNotRunning
+        exp_alerts:
+          - exp_labels: {job: logdrive, name: shop, severity: critical}
+            exp_annotations:
+              summary: "shop has no live run; it is stopped or cannot deliver"
+              runbook_url: docs/monitoring.md#a-service-has-no-run
+      - eval_time: 16m
+        alertname: LogWatermarksExpired
+        exp_alerts:
+          - exp_labels: {instance: logs1, severity: warning}
+            exp_annotations:
+              summary: "logs1 may overlook a hung run; keep watermarks.topic longer"
+              runbook_url: docs/kafka.md#retention
+  # The only client is a job, which ends.
+  - interval: 1m
+    input_series:
+      - series: 'logdrive_verify_runs{job="logdrive", name="backup"}'
+        values: "1x60 stale"
+      - series: 'logdrive_verify_live_runs{job="logdrive", name="backup"}'
+        values: "1 0x1440 stale"
+      - series: 'logdrive_verify_checked_timestamp_seconds{job="logdrive"}'
+        values: "0+60x1560"
+    promql_expr_test:
+      - expr: count_over_time(ALERTS{alertstate="firing"}[26h])
+        eval_time: 26h
