@@ -12,6 +12,7 @@
 //! | `rings` | The client has not closed, and recovery has not read the arena. |
 //! | `persistent` | The slot is in `state.dir`, so it needs no backlog marker. |
 //! | `heir OWNER` | The process has left its records to this ancestor, whose exit waits for them. |
+//! | `rereads` | The next run reads again all input that has not reached the spool. |
 //! | `pending START END` | Covers the spooled records neither delivered nor reported as lost. |
 //! | `settings QUERY` | How the writer encoded its records. |
 //! | `program CHECKSUM NAME` | The program of a client without a `name`. |
@@ -44,6 +45,7 @@ const ERASED: &str = "erased";
 const OPEN_RINGS: &str = "rings";
 const PERSISTENT: &str = "persistent";
 const HEIR_PREFIX: &str = "heir ";
+const REREADS: &str = "rereads";
 const PENDING_PREFIX: &str = "pending ";
 const SETTINGS_PREFIX: &str = "settings ";
 const PROGRAM_PREFIX: &str = "program ";
@@ -72,6 +74,8 @@ pub(crate) struct Notes {
     pub(crate) is_persistent: bool,
     /// The token of the ancestor to which the process has left its records.
     pub(super) heir: Option<String>,
+    /// Whether the next run reads again all input that has not reached the spool.
+    pub(super) rereads_input: bool,
     /// Covers the spooled records that were neither delivered nor reported as lost.
     pub(super) pending: Range<u64>,
     /// The settings with which that process encoded its records (see `config::writer_settings`).
@@ -124,6 +128,7 @@ impl Notes {
             has_open_rings: has(OPEN_RINGS) || is_unclosed,
             is_persistent: has(PERSISTENT),
             heir: values(HEIR_PREFIX).next().map(str::to_owned),
+            rereads_input: has(REREADS),
             pending: values(PENDING_PREFIX).find_map(parse_range).unwrap_or(0..0),
             program: values(PROGRAM_PREFIX).find_map(Program::parse),
             beside: values(BESIDE_PREFIX).filter_map(Destination::parse).collect(),
@@ -208,6 +213,9 @@ impl fmt::Display for Notes {
         if let Some(heir) = &self.heir {
             writeln!(f, "{HEIR_PREFIX}{heir}")?;
         }
+        if self.rereads_input {
+            writeln!(f, "{REREADS}")?;
+        }
         if self.pending.end > 0 {
             writeln!(f, "{PENDING_PREFIX}{} {}", self.pending.start, self.pending.end)?;
         }
@@ -242,7 +250,7 @@ mod tests {
 
     #[test]
     fn golden_lines_are_read_and_written() {
-        let lines = "adopted\nerased\ndiscarded\nrings\npending 4 9\nsettings format=text\n\
+        let lines = "adopted\nerased\ndiscarded\nrings\nrereads\npending 4 9\nsettings format=text\n\
             program 0123abcd shop.py\nurl kafka://a:1/t\n\
             beside receivers://srv=file:///a.log\nbeside kafka://b:1\n";
         assert_eq!(read("1 2 3 4", &format!("later\n{lines}url torn")).to_string(), lines);
