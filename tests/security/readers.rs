@@ -7,7 +7,7 @@ use logdrive::internals::outputs::kafka::wire::{ApiKey, RequestHeader, Writer, e
 
 use crate::path_string;
 use crate::support::test_env::TestEnv;
-use crate::support::{BatchSpec, Client, ReceiverProcess, certificates, logdrive};
+use crate::support::{BatchSpec, Client, ReceiverProcess, certificates, logdrive, process};
 
 /// Returns the body of the response, or `None` if the connection is closed.
 fn call(
@@ -27,15 +27,27 @@ fn call(
     Some(client.receive_frame().ok()?.split_off(4))
 }
 
-/// Returns what `user` may do, as in `rw`. An empty name stands for no login.
-fn rights(receiver: &ReceiverProcess, user: &str) -> String {
-    let client = &mut Client::connect(receiver.address);
-    if !user.is_empty() {
-        let message = format!("\0{user}\0secret");
-        call(client, ApiKey::SaslHandshake, 1, |writer| writer.string("PLAIN"));
-        call(client, ApiKey::SaslAuthenticate, 0, |writer| writer.bytes(message.as_bytes()));
-    }
+fn log_in(client: &mut Client, user: &str) {
+    let message = format!("\0{user}\0secret");
+    call(client, ApiKey::SaslHandshake, 1, |writer| writer.string("PLAIN"));
+    call(client, ApiKey::SaslAuthenticate, 0, |writer| writer.bytes(message.as_bytes()));
+}
 
+/// An empty name stands for no login.
+fn connect(receiver: &ReceiverProcess, user: &str) -> Client {
+    let mut client = Client::connect(receiver.address);
+    if !user.is_empty() {
+        log_in(&mut client, user);
+    }
+    client
+}
+
+fn rights(receiver: &ReceiverProcess, user: &str) -> String {
+    rights_of(&mut connect(receiver, user))
+}
+
+/// Returns what `client` may do, as in `rw`.
+fn rights_of(client: &mut Client) -> String {
     let request = evidence::Request { since_ms: 0, cursor: evidence::Cursor::default() };
     let response = call(client, ApiKey::Evidence, 0, |writer| request.encode(writer));
     let may_read = response.is_some_and(|body| body.starts_with(&[0, 0]));
@@ -99,4 +111,53 @@ fn a_mistyped_reader_fails_at_startup() {
     let output =
         logdrive(&[&listen[..], &["--sasl-users", &users, "--readers", "ops,spo"]].concat());
     assert!(String::from_utf8_lossy(&output.stderr).contains("names \"spo\""), "{output:?}");
+}
+
+#[test]
+fn a_reload_ends_only_the_connections_that_have_lost_a_right() {
+    let env = TestEnv::new();
+    let users = secret(&env, "users", "kept:secret\ngone:secret\nchanged:secret\nboth:secret");
+    let readers = secret(&env, "readers", "audit:secret\nboth:secret");
+    let flags = ["--sasl-users", &users, "--sasl-readers", &readers];
+    let receiver = ReceiverProcess::start(&env.receiver_dir(0), &flags);
+    let mut not_logged_in = connect(&receiver, "");
+    let mut kept = connect(&receiver, "kept");
+    let ended = ["gone", "changed", "both", "audit"].map(|user| connect(&receiver, user));
+
+    secret(&env, "users", "kept:secret\nchanged:another\nboth:secret");
+    secret(&env, "readers", "# nobody\n");
+    process::signal(receiver.id(), "-HUP");
+
+    for mut client in ended {
+        client.wait_for_close();
+    }
+    log_in(&mut not_logged_in, "gone");
+    assert_eq!(rights_of(&mut not_logged_in), "");
+    assert_eq!(rights_of(&mut kept), "w");
+    assert_eq!(["audit", "both"].map(|user| rights(&receiver, user)), ["", "w"]);
+}
+
+#[test]
+fn a_reader_is_removed_without_a_signal_although_another_file_is_broken() {
+    let env = TestEnv::new();
+    let users = secret(&env, "users", "shop:secret");
+    let readers = secret(&env, "readers", "audit:secret");
+    let flags = ["--sasl-users", &users, "--sasl-readers", &readers];
+    let receiver = ReceiverProcess::start(&env.receiver_dir(0), &flags);
+    let mut writer = connect(&receiver, "shop");
+    let mut reader = connect(&receiver, "audit");
+
+    secret(&env, "users", "");
+    secret(&env, "readers", "");
+
+    reader.wait_for_close();
+    assert_eq!(rights_of(&mut writer), "w");
+}
+
+#[test]
+fn a_receiver_starts_with_an_empty_file_of_readers() {
+    let env = TestEnv::new();
+    let readers = secret(&env, "readers", "");
+    let receiver = ReceiverProcess::start(&env.receiver_dir(0), &["--sasl-readers", &readers]);
+    assert_eq!(["", "audit"].map(|user| rights(&receiver, user)), ["w", ""]);
 }

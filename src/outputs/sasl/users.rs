@@ -43,6 +43,12 @@ impl Users {
     /// Parses lines of `name:password`, where the password may contain colons. Empty lines and
     /// those that begin with `#` are skipped.
     pub fn parse(text: &[u8]) -> Result<Self, UsersError> {
+        let users = Self::parse_or_nobody(text)?;
+        if users.digests.is_empty() { Err(UsersError::None) } else { Ok(users) }
+    }
+
+    /// Like [`Users::parse`], but a file without users is valid.
+    pub(crate) fn parse_or_nobody(text: &[u8]) -> Result<Self, UsersError> {
         let random = ring::rand::SystemRandom::new();
         let key =
             hmac::Key::generate(hmac::HMAC_SHA256, &random).map_err(|_| UsersError::NoRandom)?;
@@ -64,9 +70,6 @@ impl Users {
             if digests.insert(name.to_vec(), hmac::sign(&key, password)).is_some() {
                 return Err(UsersError::Twice(index + 1));
             }
-        }
-        if digests.is_empty() {
-            return Err(UsersError::None);
         }
 
         // Unknown users are checked against this digest, so that they take as long as known ones.

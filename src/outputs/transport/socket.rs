@@ -115,6 +115,10 @@ impl Socket {
         self.tls = Some(Box::new(session));
     }
 
+    pub(crate) fn tls(&self) -> Option<&tls::Session> {
+        self.tls.as_deref()
+    }
+
     pub(crate) fn local_addr(&self) -> io::Result<SocketAddr> {
         self.stream.get()?.local_addr()
     }
@@ -173,8 +177,9 @@ impl Socket {
             return Ok(());
         }
         match &mut self.tls {
-            Some(tls) => tls.flush(self.stream.get()?).map(drop),
-            None => Ok(()),
+            // `get` costs a system call, and the sender flushes each connection in every pass.
+            Some(tls) if tls.has_unwritten() => tls.flush(self.stream.get()?).map(drop),
+            Some(_) | None => Ok(()),
         }
     }
 

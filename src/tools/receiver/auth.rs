@@ -1,8 +1,8 @@
 //! The receiver's TLS configuration and SASL users.
 //!
-//! The files are checked for changes when a client connects, at most once per [`RELOAD_INTERVAL`].
-//! If they are invalid, the previous configuration stays in use. A reload does not affect open
-//! connections.
+//! While there are clients, the files are checked for changes once per [`RELOAD_INTERVAL`]. If the
+//! TLS files or a file of users are invalid, their previous contents stay in use. The other files
+//! still apply, so that a broken one does not delay the removal of access.
 
 use std::io;
 use std::os::unix::fs::PermissionsExt;
@@ -46,45 +46,56 @@ pub enum GuardError {
     OpenToOthers(PathBuf),
 }
 
-#[derive(Default, PartialEq)]
-struct FileContents {
-    tls: Material,
-    writers: Option<UsersFile>,
-    readers: Option<UsersFile>,
-}
-
-#[derive(PartialEq)]
 struct UsersFile {
     path: PathBuf,
-    text: Zeroizing<Vec<u8>>,
+    parse: fn(&[u8]) -> Result<Users, UsersError>,
+    /// The contents that are in use.
+    loaded: Option<Zeroizing<Vec<u8>>>,
 }
 
 impl UsersFile {
-    fn read(path: &Path) -> Result<Self, GuardError> {
-        // Kubernetes gives a pod's group access to the files of a Secret.
-        if let Ok(metadata) = std::fs::metadata(path)
-            && metadata.permissions().mode() & 0o007 != 0
-        {
-            return Err(GuardError::OpenToOthers(path.to_owned()));
-        }
-
-        Ok(Self { path: path.to_owned(), text: private_file::read(path)? })
+    fn new(path: &Path, parse: fn(&[u8]) -> Result<Users, UsersError>) -> Self {
+        Self { path: path.to_owned(), parse, loaded: None }
     }
 
-    fn parse(&self) -> Result<Arc<Users>, GuardError> {
+    /// Returns `None` if the file has not changed.
+    fn load(&mut self) -> Result<Option<Users>, GuardError> {
+        // Kubernetes gives a pod's group access to the files of a Secret.
+        if let Ok(metadata) = std::fs::metadata(&self.path)
+            && metadata.permissions().mode() & 0o007 != 0
+        {
+            return Err(GuardError::OpenToOthers(self.path.clone()));
+        }
+
+        let text = private_file::read(&self.path)?;
+        if self.loaded.as_ref() == Some(&text) {
+            return Ok(None);
+        }
+
         let named = |error| GuardError::Users { path: self.path.clone(), error };
-        Users::parse(&self.text).map(Arc::new).map_err(named)
+        let users = (self.parse)(&text).map_err(named)?;
+        self.loaded = Some(text);
+        Ok(Some(users))
     }
 }
 
-/// Applies TLS and SASL authentication to new connections.
+/// The outcome of reading the files.
+#[derive(Default)]
+pub(crate) struct Reload {
+    pub has_new_authorities: bool,
+    pub has_new_users: bool,
+    pub errors: Vec<GuardError>,
+}
+
+/// Applies TLS and SASL authentication to connections.
 pub(crate) struct Authenticator {
     tls: Option<Files>,
-    users_file: Option<PathBuf>,
-    readers_file: Option<PathBuf>,
+    /// What `acceptor` was made of.
+    loaded_tls: Material,
     acceptor: Option<Acceptor>,
+    users_file: Option<UsersFile>,
+    readers_file: Option<UsersFile>,
     logins: Arc<Logins>,
-    loaded: FileContents,
     next_reload: Moment,
 }
 
@@ -94,36 +105,72 @@ impl Authenticator {
         extra: &ExtraOptions,
         now: Moment,
     ) -> Result<Self, GuardError> {
+        // Naming no TLS file turns TLS off, unless that would expose passwords.
+        let has_users = options.sasl_users.is_some() || extra.sasl_readers.is_some();
+        let tls = options.tls.clone().filter(|files| has_users || *files != Files::default());
+
+        // A receiver without writers is useless, so their empty file is taken for an accident.
+        let writers = |path| UsersFile::new(path, Users::parse);
+        let readers = |path| UsersFile::new(path, Users::parse_or_nobody);
         let mut auth = Self {
-            tls: options.tls.clone(),
-            users_file: options.sasl_users.clone(),
-            readers_file: extra.sasl_readers.clone(),
+            tls,
+            loaded_tls: Material::default(),
             acceptor: None,
+            users_file: options.sasl_users.as_deref().map(writers),
+            readers_file: extra.sasl_readers.as_deref().map(readers),
             logins: Arc::new(Logins {
                 reading_writers: extra.readers.clone(),
                 may_writers_read: options.consumers,
                 ..Logins::default()
             }),
-            loaded: FileContents::default(),
-            next_reload: now.after(RELOAD_INTERVAL),
+            next_reload: now,
         };
 
-        auth.load()?;
-        Ok(auth)
-    }
-
-    /// Reloads the files if [`RELOAD_INTERVAL`] has passed since the last attempt.
-    pub(crate) fn reload_if_due(&mut self, now: Moment) -> Result<(), GuardError> {
-        if now < self.next_reload {
-            return Ok(());
+        match auth.reload(now).errors.into_iter().next() {
+            Some(error) => Err(error),
+            None => Ok(auth),
         }
-        self.reload(now)
     }
 
-    /// Reloads the files now. On failure the previous configuration stays in use.
-    pub(crate) fn reload(&mut self, now: Moment) -> Result<(), GuardError> {
+    pub(crate) fn is_reload_due(&self, now: Moment) -> bool {
+        now >= self.next_reload
+    }
+
+    pub(crate) fn reload(&mut self, now: Moment) -> Reload {
         self.next_reload = now.after(RELOAD_INTERVAL);
-        self.load()
+        let mut reload = Reload::default();
+
+        match self.load_tls() {
+            Ok(has_new_authorities) => reload.has_new_authorities = has_new_authorities,
+            Err(error) => reload.errors.push(error),
+        }
+
+        let mut logins = Logins::clone(&self.logins);
+        for (file, users) in [
+            (&mut self.users_file, &mut logins.writers),
+            (&mut self.readers_file, &mut logins.readers),
+        ] {
+            let Some(file) = file else { continue };
+            match file.load() {
+                Ok(Some(changed)) => {
+                    *users = Some(Arc::new(changed));
+                    reload.has_new_users = true;
+                }
+                Ok(None) => {}
+                Err(error) => reload.errors.push(error),
+            }
+        }
+
+        if reload.has_new_users {
+            self.logins = Arc::new(logins);
+        }
+        reload
+    }
+
+    /// Whether the client of an established connection would pass a TLS handshake now.
+    pub(crate) fn trusts(&self, socket: &Socket) -> bool {
+        let Some(acceptor) = &self.acceptor else { return true };
+        socket.tls().is_some_and(|session| acceptor.admits_peer_of(session))
     }
 
     /// Starts TLS on an accepted socket, if TLS is configured.
@@ -144,28 +191,17 @@ impl Authenticator {
         self.logins.reading_writers.iter().find(|name| !is_user(name))
     }
 
-    fn load(&mut self) -> Result<(), GuardError> {
-        let contents = FileContents {
-            tls: self.tls.as_ref().map(Files::read).transpose()?.unwrap_or_default(),
-            writers: self.users_file.as_deref().map(UsersFile::read).transpose()?,
-            readers: self.readers_file.as_deref().map(UsersFile::read).transpose()?,
-        };
-        if contents == self.loaded {
-            return Ok(());
+    /// Returns whether the clients' CAs have changed.
+    fn load_tls(&mut self) -> Result<bool, GuardError> {
+        let Some(files) = &self.tls else { return Ok(false) };
+        let material = files.read()?;
+        if self.acceptor.is_some() && material == self.loaded_tls {
+            return Ok(false);
         }
 
-        let accept = |files: &Files| Acceptor::new(&contents.tls).map_err(|it| files.locate(it));
-        let acceptor = self.tls.as_ref().map(accept).transpose()?;
-        let logins = Logins {
-            writers: contents.writers.as_ref().map(UsersFile::parse).transpose()?,
-            readers: contents.readers.as_ref().map(UsersFile::parse).transpose()?,
-            reading_writers: self.logins.reading_writers.clone(),
-            may_writers_read: self.logins.may_writers_read,
-        };
-
-        self.acceptor = acceptor;
-        self.logins = Arc::new(logins);
-        self.loaded = contents;
-        Ok(())
+        self.acceptor = Some(Acceptor::new(&material).map_err(|error| files.locate(error))?);
+        let has_new_authorities = material.authorities != self.loaded_tls.authorities;
+        self.loaded_tls = material;
+        Ok(has_new_authorities)
     }
 }

@@ -28,7 +28,7 @@ use crate::outputs::transport::Socket;
 use crate::primitives::clock::Clock;
 use crate::primitives::ids::Moment;
 use crate::primitives::names;
-use crate::tools::receiver::auth::{Authenticator, GuardError};
+use crate::tools::receiver::auth::Authenticator;
 use crate::tools::receiver::connection::{Connection, Received, Request};
 use crate::tools::receiver::control::Control;
 use crate::tools::receiver::error::{ReceiverError, StoreError};
@@ -233,8 +233,7 @@ impl EventLoop {
         self.counters.set_busy_since(Some(now));
 
         if self.control.take_reload_request() {
-            let reloaded = self.auth.reload(now);
-            self.report_reload(now, reloaded);
+            self.reload(now);
         }
         for segment in self.control.take_roll_requests() {
             if self.service.start_segment_after(&segment, now).is_err() {
@@ -292,8 +291,7 @@ impl EventLoop {
 
     fn accept(&mut self, now: Moment) {
         self.accept_again = false;
-        let reloaded = self.auth.reload_if_due(now);
-        self.report_reload(now, reloaded);
+        self.reload_if_due(now);
 
         loop {
             let Some(listener) = &self.listener else { return };
@@ -540,6 +538,7 @@ impl EventLoop {
     }
 
     fn tick(&mut self, now: Moment) {
+        self.reload_if_due(now);
         if self.accept_again {
             self.accept(now);
         }
@@ -632,14 +631,50 @@ impl EventLoop {
         self.counters.warnings.record_cause(now, refusal.name(), why, text);
     }
 
-    /// Counts and reports a failed reload of certificates or users.
-    fn report_reload(&self, now: Moment, reloaded: Result<(), GuardError>) {
-        if let Err(error) = reloaded {
+    fn reload_if_due(&mut self, now: Moment) {
+        if self.auth.is_reload_due(now) {
+            self.reload(now);
+        }
+    }
+
+    /// Reloads the certificates and users, and closes the connections that they no longer admit.
+    fn reload(&mut self, now: Moment) {
+        let reload = self.auth.reload(now);
+        if reload.has_new_authorities {
+            self.recheck_certificates(now);
+        }
+        if reload.has_new_users {
+            self.recheck_logins(now);
+        }
+
+        for error in reload.errors {
             stats::add(&self.counters.credentials_failures, 1);
             let text = || {
                 format!("cannot reload certificates and users, keeping the previous ones: {error}")
             };
             self.counters.warnings.record(now, "credentials", text);
+        }
+    }
+
+    fn recheck_certificates(&mut self, now: Moment) {
+        for index in self.connection_indices() {
+            let connection = &self.connections[index];
+            if connection.is_handshaking() {
+                // It would be verified with the previous CAs. No request has been read from it.
+                self.close(index, None);
+            } else if !self.auth.trusts(&connection.socket) {
+                let why = "its certificate is no longer valid for the client CA file".to_owned();
+                self.end(index, now, End::Refused(Refusal::AuthenticationFailed, why));
+            }
+        }
+    }
+
+    fn recheck_logins(&mut self, now: Moment) {
+        for index in self.connection_indices() {
+            if !self.connections[index].broker.update_logins(self.auth.logins()) {
+                let why = "its user was removed, or has another password".to_owned();
+                self.end(index, now, End::Refused(Refusal::AuthenticationFailed, why));
+            }
         }
     }
 

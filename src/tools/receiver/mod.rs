@@ -198,7 +198,7 @@ impl Stopper {
         let _woken = self.control.stop(self.clock.moment().after(deadline));
     }
 
-    /// Reloads the certificates and the user file. Open connections are not affected.
+    /// Reloads the certificates and users, and closes the connections that they no longer admit.
     pub fn read_again(&self) {
         // Waking cannot fail while `control` keeps the descriptor open.
         let _woken = self.control.request_reload();

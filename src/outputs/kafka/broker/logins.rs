@@ -11,8 +11,14 @@ pub(crate) struct Rights {
     pub may_read: bool,
 }
 
+impl Rights {
+    pub(super) fn includes(self, other: Self) -> bool {
+        (self.may_write || !other.may_write) && (self.may_read || !other.may_read)
+    }
+}
+
 /// The users of a receiver. By default, anyone may write and nobody may read.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Logins {
     /// If set, only these users may write.
     pub writers: Option<Arc<Users>>,

@@ -137,6 +137,8 @@ pub struct Broker {
     check_topic: fn(&str) -> bool,
     logins: Arc<Logins>,
     rights: Rights,
+    /// The SASL PLAIN message that has given the `rights`, to be checked again if the users change.
+    login: Option<sasl::Secret>,
     /// Whether the SASL handshake has selected PLAIN, and the password is yet to come.
     is_mechanism_chosen: bool,
     accepts_notices: bool,
@@ -155,6 +157,7 @@ impl Broker {
             check_topic,
             rights: logins.anonymous(),
             logins,
+            login: None,
             is_mechanism_chosen: false,
             accepts_notices: false,
             takes_ends: false,
@@ -179,6 +182,17 @@ impl Broker {
 
     pub(crate) fn with_logins(self, logins: Arc<Logins>) -> Self {
         Self { rights: logins.anonymous(), logins, ..self }
+    }
+
+    /// Applies changed users. Returns false if the client has lost a right, and must be
+    /// disconnected.
+    pub(crate) fn update_logins(&mut self, logins: Arc<Logins>) -> bool {
+        let before = self.rights;
+        if let Some(login) = &self.login {
+            self.rights = logins.check_plain(login.expose());
+        }
+        self.logins = logins;
+        self.rights.includes(before)
     }
 
     pub(crate) fn may_read(&self) -> bool {
@@ -312,6 +326,7 @@ impl Broker {
         if is_known {
             self.is_mechanism_chosen = true;
             self.rights = Rights::default();
+            self.login = None;
         }
         let error = if is_known { ErrorCode::None } else { UNSUPPORTED_SASL_MECHANISM };
         Ok(sasl_handshake::Response { error, mechanisms: vec![sasl::PLAIN] })
@@ -325,6 +340,7 @@ impl Broker {
             return Err(BrokerError::UnexpectedSasl);
         }
         self.rights = self.logins.check_plain(request.message);
+        self.login = self.is_authenticated().then(|| sasl::Secret::copy_of(request.message));
         Ok(self.is_authenticated())
     }
 

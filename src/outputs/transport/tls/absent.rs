@@ -31,6 +31,10 @@ impl Acceptor {
         Err(TlsError::NotBuilt)
     }
 
+    pub fn admits_peer_of(&self, _session: &Session) -> bool {
+        match *self {}
+    }
+
     pub fn start(&self) -> Result<Session, TlsError> {
         match *self {}
     }
@@ -54,6 +58,10 @@ impl Session {
         _stream: &TcpStream,
         _buffer: &mut [u8],
     ) -> io::Result<Option<usize>> {
+        match *self {}
+    }
+
+    pub fn has_unwritten(&self) -> bool {
         match *self {}
     }
 

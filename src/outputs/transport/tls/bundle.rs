@@ -1,13 +1,14 @@
 //! The certificates of a CA file, and the chains that they form.
 
+use rustls::CertificateError;
 use rustls::pki_types::{CertificateDer, UnixTime};
-use rustls::{CertificateError, RootCertStore};
 
 use crate::outputs::transport::tls::certificate::Certificate;
+use crate::outputs::transport::tls::roots::Roots;
 use crate::outputs::transport::tls::{AUTHORITIES, TlsError, pem};
 
 /// The certificates that the user trusts explicitly. The system's roots are never among them.
-#[derive(Debug)]
+#[derive(Debug, PartialEq)]
 pub(super) struct Bundle(Vec<CertificateDer<'static>>);
 
 impl Bundle {
@@ -17,8 +18,8 @@ impl Bundle {
         certificates.map(Self).map_err(|reason| TlsError::unusable(AUTHORITIES)(reason.to_owned()))
     }
 
-    pub(super) fn roots(&self) -> Result<RootCertStore, TlsError> {
-        let mut roots = RootCertStore::empty();
+    pub(super) fn roots(&self) -> Result<Roots, TlsError> {
+        let mut roots = Roots::empty();
         for certificate in &self.0 {
             let added = roots.add(certificate.clone());
             added.map_err(|_| TlsError::unusable(AUTHORITIES)(pem::DAMAGED.to_owned()))?;

@@ -10,7 +10,7 @@ use x509_cert::Version;
 use x509_cert::der::asn1::{AnyRef, BitStringRef};
 use x509_cert::der::oid::db::{rfc4519, rfc5280};
 use x509_cert::der::oid::{AssociatedOid, ObjectIdentifier};
-use x509_cert::der::{self, Decode, Encode, Tag};
+use x509_cert::der::{self, Decode, Encode, Tag, TagNumber, Tagged};
 use x509_cert::ext::Extension;
 use x509_cert::ext::pkix::name::DirectoryString;
 use x509_cert::ext::pkix::{BasicConstraints, ExtendedKeyUsage, KeyUsage};
@@ -21,6 +21,9 @@ use crate::outputs::transport::tls::provider::ALGORITHMS;
 /// The predecessor of the extended key usage, which OpenSSL and Java still enforce.
 const NETSCAPE_TYPE: ObjectIdentifier = ObjectIdentifier::new_unwrap("2.16.840.1.113730.1.1");
 const NETSCAPE_SERVER_BIT: usize = 1;
+
+const KEY_CERT_SIGN_BIT: usize = 5;
+const EXTENSIONS_TAG: Tag = Tag::ContextSpecific { constructed: true, number: TagNumber(3) };
 
 /// The extensions that may be critical. No particular policy is required, so any will do.
 const UNDERSTOOD: [ObjectIdentifier; 6] = [
@@ -198,6 +201,35 @@ impl Certificate {
 
     fn extensions(&self) -> impl Iterator<Item = &Extension> {
         self.parsed.tbs_certificate().extensions().into_iter().flatten()
+    }
+}
+
+/// Whether neither its basic constraints nor its key usage forbid `certificate` to sign others.
+pub(super) fn may_sign(certificate: &CertificateDer<'_>) -> bool {
+    let Ok(extensions) = extensions_of(certificate) else { return false };
+    extensions.iter().all(|extension| {
+        let value = extension.extn_value.as_bytes();
+        if extension.extn_id == BasicConstraints::OID {
+            // The flag comes first, unless it is false. A path length of any size may follow.
+            let fields = Vec::<AnyRef<'_>>::from_der(value).unwrap_or_default();
+            fields.first().is_some_and(|ca| ca.tag() == Tag::Boolean && ca.value() != [0])
+        } else if extension.extn_id == KeyUsage::OID {
+            let usages = BitStringRef::from_der(value);
+            usages.is_ok_and(|usages| usages.bits().nth(KEY_CERT_SIGN_BIT) == Some(true))
+        } else {
+            true
+        }
+    })
+}
+
+/// Parses nothing else, because webpki accepts some CAs that [`Certificate::parse`] refuses.
+fn extensions_of(certificate: &CertificateDer<'_>) -> der::Result<Vec<Extension>> {
+    let parts = Vec::<AnyRef<'_>>::from_der(certificate)?;
+    let body = parts.first().ok_or(der::ErrorKind::Failed)?;
+    let fields: Vec<AnyRef<'_>> = body.decode_as()?;
+    match fields.last() {
+        Some(field) if field.tag() == EXTENSIONS_TAG => Vec::from_der(field.value()),
+        Some(_) | None => Ok(Vec::new()),
     }
 }
 

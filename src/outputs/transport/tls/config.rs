@@ -3,16 +3,18 @@
 use std::sync::Arc;
 
 use rustls::client::Resumption;
-use rustls::pki_types::ServerName;
-use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
+use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+use rustls::server::NoServerSessionStorage;
+use rustls::server::danger::ClientCertVerifier;
 use rustls::sign::SingleCertAndKey;
 use rustls::{ClientConfig, ServerConfig};
 
 use crate::outputs::transport::tls::bundle::Bundle;
+use crate::outputs::transport::tls::client_verifier::ClientVerifier;
 use crate::outputs::transport::tls::provider::provider;
 use crate::outputs::transport::tls::verifier::Verifier;
 use crate::outputs::transport::tls::{
-    AUTHORITIES, CERTIFICATE, Material, Session, TlsError, Verification, identity,
+    CERTIFICATE, Material, Session, TlsError, Verification, identity,
 };
 
 /// Creates client sessions. Cheap to clone.
@@ -21,7 +23,11 @@ pub(crate) struct Connector(Arc<ClientConfig>);
 
 /// Creates server sessions. Cheap to clone.
 #[derive(Clone, Debug)]
-pub(crate) struct Acceptor(Arc<ServerConfig>);
+pub(crate) struct Acceptor {
+    config: Arc<ServerConfig>,
+    /// `None` if clients need no certificate.
+    verifier: Option<Arc<ClientVerifier>>,
+}
 
 impl Connector {
     /// Fails if a certificate or key is invalid, or if they do not match.
@@ -77,32 +83,47 @@ impl Acceptor {
         let builder = ServerConfig::builder_with_provider(provider.clone())
             .with_safe_default_protocol_versions()
             .map_err(|error| TlsError::unusable("TLS provider")(error.to_string()))?;
-        let builder = match &material.authorities {
-            Some(bundle) => {
-                let roots = Arc::new(Bundle::parse(Some(bundle))?.roots()?);
-                let verifier = WebPkiClientVerifier::builder_with_provider(roots, provider)
-                    .build()
-                    .map_err(|error| TlsError::unusable(AUTHORITIES)(error.to_string()))?;
-                builder.with_client_cert_verifier(verifier)
-            }
+        let verifier = match &material.authorities {
+            Some(file) => Some(Arc::new(ClientVerifier::new(file, provider)?)),
+            None => None,
+        };
+        let builder = match verifier.clone() {
+            Some(verifier) => builder.with_client_cert_verifier(verifier),
             None => builder.with_no_client_auth(),
         };
 
         let mut config = builder.with_cert_resolver(Arc::new(own));
         config.session_storage = Arc::new(NoServerSessionStorage {});
         config.send_tls13_tickets = 0;
-        Ok(Self(Arc::new(config)))
+        Ok(Self { config: Arc::new(config), verifier })
+    }
+
+    /// Whether both admit the same clients.
+    pub(crate) fn has_authorities_of(&self, other: &Self) -> bool {
+        self.verifier == other.verifier
+    }
+
+    /// Whether a client with this `chain` of certificates could connect now.
+    pub(crate) fn admits(&self, chain: &[CertificateDer<'_>]) -> bool {
+        let Some(verifier) = &self.verifier else { return true };
+        let Some((leaf, intermediates)) = chain.split_first() else { return false };
+        verifier.verify_client_cert(leaf, intermediates, UnixTime::now()).is_ok()
+    }
+
+    /// Like [`Acceptor::admits`], for a session that an earlier acceptor has started.
+    pub(crate) fn admits_peer_of(&self, session: &Session) -> bool {
+        self.admits(session.peer_chain())
     }
 
     /// Returns the rustls configuration, for servers that do their own I/O.
     #[cfg(feature = "cli")]
-    pub(crate) fn into_config(self) -> ServerConfig {
-        Arc::unwrap_or_clone(self.0)
+    pub(crate) fn to_config(&self) -> ServerConfig {
+        ServerConfig::clone(&self.config)
     }
 
     /// Starts a session for a newly accepted client.
     pub(crate) fn start(&self) -> Result<Session, TlsError> {
-        let connection = rustls::ServerConnection::new(self.0.clone())
+        let connection = rustls::ServerConnection::new(self.config.clone())
             .map_err(|error| TlsError::unusable("TLS session")(error.to_string()))?;
         Ok(Session::new(connection.into()))
     }

@@ -2,8 +2,8 @@
 //!
 //! `material` reads the certificate and key files, and `config` turns them into a [`Connector`] or
 //! [`Acceptor`]. `session` encrypts one connection, with the algorithms of `provider`, and
-//! `verifier` has the rules for a server's certificate. Without the `tls` feature, `absent`
-//! provides the same types, which cannot be constructed.
+//! `verifier` and `client_verifier` have the rules for a server's and a client's certificate.
+//! Without the `tls` feature, `absent` provides the same types, which cannot be constructed.
 //!
 //! Invariants:
 //!
@@ -25,6 +25,8 @@ mod bundle;
 #[cfg(feature = "tls")]
 mod certificate;
 #[cfg(feature = "tls")]
+mod client_verifier;
+#[cfg(feature = "tls")]
 mod config;
 #[cfg(feature = "tls")]
 mod defect;
@@ -38,6 +40,8 @@ mod pem;
 #[cfg(feature = "tls")]
 mod provider;
 #[cfg(feature = "tls")]
+mod roots;
+#[cfg(feature = "tls")]
 mod session;
 #[cfg(test)]
 mod tests;
@@ -50,6 +54,8 @@ use absent as config;
 use absent as session;
 
 pub(crate) use config::{Acceptor, Connector};
+#[cfg(feature = "cli")]
+pub(crate) use explain::explain;
 pub use material::Files;
 pub(crate) use material::{Identity, Material};
 pub(crate) use session::Session;

@@ -7,6 +7,7 @@ use std::io::{IoSlice, Read, Write};
 use std::{fmt, io};
 
 use mio::net::TcpStream;
+use rustls::pki_types::CertificateDer;
 
 use crate::outputs::transport::nonblocking::{retry, send};
 use crate::outputs::transport::tls::TLS_BUFFER_BYTES_MAX;
@@ -105,6 +106,15 @@ impl Session {
                 return Ok(None);
             }
         }
+    }
+
+    /// Returns the peer's verified certificate, followed by the others that it has sent.
+    pub(super) fn peer_chain(&self) -> &[CertificateDer<'static>] {
+        self.tls.peer_certificates().unwrap_or_default()
+    }
+
+    pub(crate) fn has_unwritten(&self) -> bool {
+        self.tls.wants_write()
     }
 
     /// Writes buffered ciphertext. Returns true if none is left.

@@ -18,6 +18,7 @@ use crate::outputs::transport::tls::{
     Acceptor, Connector, Files, Identity, Material, TlsError, Verification, pem,
 };
 use crate::outputs::transport::{Socket, SocketOptions};
+use crate::sys::fs::descriptor;
 
 const OPTIONS: SocketOptions = SocketOptions { user_timeout: Duration::from_secs(30) };
 
@@ -147,6 +148,18 @@ fn close_notify_ends_the_stream_and_a_dropped_socket_is_an_error() {
     drop(client);
     let error = end(&mut server).unwrap_err();
     assert_eq!(error.kind(), io::ErrorKind::UnexpectedEof);
+}
+
+#[test]
+fn a_flush_with_nothing_to_write_does_not_check_the_descriptor() {
+    let (mut client, _server) = pair(&material(), "localhost").unwrap();
+    let _of_the_host = descriptor::tests::take_over(client.source().number());
+
+    client.flush().unwrap();
+
+    assert!(client.source().as_last_checked().is_ok());
+    assert!(client.send(&[IoSlice::new(b"record")]).is_err());
+    drop(client);
 }
 
 #[test]

@@ -12,14 +12,13 @@ use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_na
 use rustls::crypto::verify_tls13_signature_with_raw_key;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
-use rustls::{
-    CertificateError, DigitallySignedStruct, Error, PeerMisbehaved, RootCertStore, SignatureScheme,
-};
+use rustls::{CertificateError, DigitallySignedStruct, Error, PeerMisbehaved, SignatureScheme};
 
 use crate::outputs::transport::tls::bundle::Bundle;
 use crate::outputs::transport::tls::certificate::{Certificate, public_key, verify_signature};
 use crate::outputs::transport::tls::defect::{Defect, IssuerDefect};
 use crate::outputs::transport::tls::provider::ALGORITHMS;
+use crate::outputs::transport::tls::roots::Roots;
 use crate::outputs::transport::tls::{TlsError, Verification, defect};
 
 #[derive(Debug)]
@@ -27,7 +26,7 @@ pub(super) struct Verifier {
     verification: Verification,
     bundle: Bundle,
     /// The bundle, the system's roots, or both.
-    roots: RootCertStore,
+    roots: Roots,
 }
 
 /// What a server has presented, and what that must be valid for.
@@ -42,7 +41,7 @@ impl Verifier {
     pub(super) fn new(bundle: Bundle, verification: Verification) -> Result<Self, TlsError> {
         let mut roots = bundle.roots()?;
         let trusts_system = match verification {
-            Verification::Full => roots.is_empty(),
+            Verification::Full => roots.store().is_empty(),
             Verification::WithSystemRoots => true,
             Verification::WithoutName | Verification::Off => false,
         };
@@ -52,15 +51,15 @@ impl Verifier {
             for authority in rustls_native_certs::load_native_certs().certs {
                 let _skipped_if_unparsable = roots.add(authority);
             }
-            if roots.is_empty() {
+            if roots.store().is_empty() {
                 return Err(TlsError::NoSystemRoots);
             }
         }
         Ok(Self { verification, bundle, roots })
     }
 
-    /// Applies the rules of the web. They let whoever holds the key of a certificate in the bundle
-    /// sign another for any name, so such a certificate may be marked as a CA, or list no names.
+    /// Applies the rules of the web. A certificate that is itself in the bundle may be marked as a
+    /// CA, or list no names, as those of `openssl req -x509` do.
     fn check_as_public(&self, presented: &Presented<'_>) -> Result<(), Error> {
         let waive = |waived: Defect, outcome: Result<(), Error>| match outcome {
             Err(error)
@@ -73,7 +72,11 @@ impl Verifier {
 
         // webpki checks the validity period before the CA flag.
         waive(Defect::Authority, self.check_path(presented))?;
-        waive(Defect::NoSubjectAltName, check_alternative_names(presented))
+        waive(Defect::NoSubjectAltName, check_alternative_names(presented))?;
+
+        let Presented { leaf, intermediates, now, .. } = *presented;
+        let usage = webpki::KeyUsage::server_auth();
+        waive(Defect::Signer, self.roots.check_signers(leaf, intermediates, usage, now))
     }
 
     /// Applies the rules for private certificates.
@@ -130,7 +133,7 @@ impl Verifier {
     fn check_path(&self, presented: &Presented<'_>) -> Result<(), Error> {
         verify_server_cert_signed_by_trust_anchor(
             &ParsedCertificate::try_from(presented.leaf)?,
-            &self.roots,
+            self.roots.store(),
             presented.intermediates,
             presented.now,
             ALGORITHMS.all,
@@ -145,7 +148,7 @@ impl Verifier {
             .map_err(|_| CertificateError::BadEncoding)?;
         let path = leaf.verify_for_usage(
             ALGORITHMS.all,
-            &self.roots.roots,
+            &self.roots.store().roots,
             presented.intermediates,
             presented.now,
             webpki::KeyUsage::server_auth(),

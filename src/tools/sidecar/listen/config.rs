@@ -7,7 +7,7 @@ use std::path::PathBuf;
 
 use serde::Deserialize;
 
-use super::security::Credentials;
+use super::security::{Tls, Tokens};
 use crate::Client;
 use crate::config::quoting;
 use crate::outputs::transport::tls::Files;
@@ -181,14 +181,23 @@ impl Listen {
 
     /// Validates the certificate and token files.
     pub(crate) fn check_credentials(&self) -> Result<(), Box<dyn Error>> {
-        self.credentials().map(drop)
+        self.tls()?;
+        self.tokens().map(drop)
     }
 
-    /// Reads the certificate and token files.
-    pub(super) fn credentials(&self) -> Result<Credentials, Box<dyn Error>> {
+    /// Reads the certificate files. Returns `None` if the listener has no TLS.
+    pub(super) fn tls(&self) -> Result<Option<Tls>, Box<dyn Error>> {
         let identity = self.tls_certificate.clone().zip(self.tls_key.clone());
+        if identity.is_none() {
+            return Ok(None);
+        }
+
         let files = Files { authorities: self.tls_client_ca.clone(), identity };
-        Credentials::read(&files, self.token_file.as_deref(), self.protocol != Protocol::Syslog)
+        Tls::read(&files, self.protocol != Protocol::Syslog).map(Some)
+    }
+
+    pub(super) fn tokens(&self) -> Result<Tokens, Box<dyn Error>> {
+        Tokens::read(self.token_file.as_deref())
     }
 
     /// The zone of syslog timestamps that state none. `None` if timestamps are not used.

@@ -14,8 +14,9 @@ use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
 use super::config::Acknowledge;
-use super::security::Credentials;
+use super::security::{ClientCertificates, Tls, Tokens};
 use super::{Listen, ListenerContext, Protocol};
+use crate::outputs::transport::tls::explain;
 use crate::sys::sync::mutex::Mutex;
 use crate::tools::sidecar::admission::{Refusal, Source};
 use crate::tools::sidecar::time::Zone;
@@ -35,7 +36,9 @@ pub(super) struct Listener {
     pub config: Listen,
     pub source: Arc<Source>,
     pub context: Arc<ListenerContext>,
-    pub credentials: Mutex<Credentials>,
+    /// It notifies the connections only if the CAs change.
+    tls: Option<watch::Sender<Tls>>,
+    pub tokens: Mutex<Tokens>,
     /// See [`Listen::zone`].
     pub zone: Option<Zone>,
     is_stopping: watch::Sender<bool>,
@@ -53,7 +56,8 @@ impl Listener {
 
         Ok(Self {
             source: Source::new(config.name(), policy, context.queue.clone()),
-            credentials: Mutex::new(config.credentials()?),
+            tls: config.tls()?.map(watch::Sender::new),
+            tokens: Mutex::new(config.tokens()?),
             zone: config.zone()?,
             is_stopping: watch::Sender::new(false),
             config,
@@ -107,12 +111,48 @@ impl Listener {
         self.context.client.count_rejected(&numbers)
     }
 
+    /// A broken certificate does not delay the removal of a token, nor the other way round.
     pub(crate) fn reload_credentials(&self) {
-        match self.config.credentials() {
-            Ok(credentials) => *self.credentials.lock() = credentials,
-            Err(error) => self
-                .source
-                .warn("reload", format_args!("keeping the previous credentials: {error}")),
+        for outcome in [self.reload_tls(), self.reload_tokens()] {
+            if let Err(error) = outcome {
+                self.source
+                    .warn("reload", format_args!("keeping the previous credentials: {error}"));
+            }
+        }
+    }
+
+    fn reload_tls(&self) -> Result<(), Box<dyn Error>> {
+        let (Some(tls), Some(new)) = (&self.tls, self.config.tls()?) else { return Ok(()) };
+        tls.send_if_modified(|current| {
+            let has_new_authorities = !new.acceptor.has_authorities_of(&current.acceptor);
+            *current = new;
+            has_new_authorities
+        });
+        Ok(())
+    }
+
+    fn reload_tokens(&self) -> Result<(), Box<dyn Error>> {
+        let tokens = self.config.tokens()?;
+        *self.tokens.lock() = tokens;
+        Ok(())
+    }
+
+    /// Runs `work` for a client. Returns `None` if a reload has removed the client's CA first.
+    pub(crate) async fn while_trusted<T>(
+        &self,
+        certificates: Option<ClientCertificates>,
+        peer: IpAddr,
+        work: impl Future<Output = T> + Unpin,
+    ) -> Option<T> {
+        let Some(certificates) = certificates else { return Some(work.await) };
+        tokio::select! {
+            biased;
+            () = certificates.distrust() => {
+                let cause = "its certificate is no longer valid for `tls_client_ca`";
+                self.source.refuse(Refusal::Unauthenticated, peer, cause);
+                None
+            }
+            value = work => Some(value),
         }
     }
 
@@ -121,18 +161,27 @@ impl Listener {
         &self,
         socket: &'a mut TcpStream,
         peer: IpAddr,
-    ) -> Option<Box<dyn Stream + 'a>> {
-        let Some(acceptor) = self.credentials.lock().tls.clone() else {
-            return Some(Box::new(socket));
-        };
+    ) -> Option<(Box<dyn Stream + 'a>, Option<ClientCertificates>)> {
+        let Some(tls) = &self.tls else { return Some((Box::new(socket), None)) };
+        let tls = tls.subscribe();
+        let handshaker = tls.borrow().handshaker.clone();
 
-        match timeout(HANDSHAKE_TIMEOUT, acceptor.accept(socket)).await {
-            Ok(Ok(stream)) => return Some(Box::new(stream)),
+        match timeout(HANDSHAKE_TIMEOUT, handshaker.accept(socket)).await {
+            Ok(Ok(stream)) => {
+                let (_, session) = stream.get_ref();
+                let chain = session.peer_certificates().map(<[_]>::to_vec);
+                let certificates = chain.map(|chain| ClientCertificates { chain, tls });
+                return Some((Box::new(stream), certificates));
+            }
             Ok(Err(error)) if error.kind() == io::ErrorKind::InvalidData => {
+                let cause = match error.downcast::<rustls::Error>() {
+                    Ok(error) => explain(&error, false),
+                    Err(other) => other.to_string(),
+                };
                 self.source.refuse(
                     Refusal::Unauthenticated,
                     peer,
-                    format_args!("TLS handshake failed: {error}"),
+                    format_args!("TLS handshake failed: {}", cause.trim_start_matches("TLS: ")),
                 );
             }
             // TCP health checks connect and leave.

@@ -5,40 +5,61 @@ use std::path::Path;
 use std::sync::Arc;
 
 use ::ring::digest;
+use rustls::pki_types::CertificateDer;
+use tokio::sync::watch;
 use tokio_rustls::TlsAcceptor;
 
 use crate::outputs::transport::private_file;
 use crate::outputs::transport::tls::{Acceptor, Files};
 
-/// The content of a listener's certificate and token files.
-pub(super) struct Credentials {
-    pub tls: Option<TlsAcceptor>,
-    /// Digests of the valid tokens. Comparing digests keeps timing from revealing a token.
-    tokens: Option<Vec<digest::Digest>>,
+pub(super) struct Tls {
+    /// Decides which clients are admitted.
+    pub acceptor: Acceptor,
+    /// Makes the handshakes by those rules.
+    pub handshaker: TlsAcceptor,
 }
 
-impl Credentials {
-    /// Reads the files. TLS is enabled if `files` has an identity.
-    pub(crate) fn read(
-        files: &Files,
-        token_file: Option<&Path>,
-        is_http: bool,
-    ) -> Result<Self, Box<dyn Error>> {
-        let mut tls = None;
-        if files.identity.is_some() {
-            let mut server =
-                Acceptor::new(&files.read()?).map_err(|error| files.locate(error))?.into_config();
-            if is_http {
-                server.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
-            }
-            tls = Some(TlsAcceptor::from(Arc::new(server)));
+impl Tls {
+    pub(crate) fn read(files: &Files, is_http: bool) -> Result<Self, Box<dyn Error>> {
+        let acceptor = Acceptor::new(&files.read()?).map_err(|error| files.locate(error))?;
+        let mut server = acceptor.to_config();
+        if is_http {
+            server.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
         }
-        Ok(Self { tls, tokens: token_file.map(read_tokens).transpose()? })
+        Ok(Self { acceptor, handshaker: TlsAcceptor::from(Arc::new(server)) })
+    }
+}
+
+/// The certificates with which a client has connected.
+pub(super) struct ClientCertificates {
+    pub chain: Vec<CertificateDer<'static>>,
+    /// Reports each change of the CAs since the handshake began.
+    pub tls: watch::Receiver<Tls>,
+}
+
+impl ClientCertificates {
+    /// Waits until the listener's CAs no longer admit the client.
+    pub(crate) async fn distrust(mut self) {
+        while self.tls.changed().await.is_ok() {
+            if !self.tls.borrow_and_update().acceptor.admits(&self.chain) {
+                return;
+            }
+        }
+    }
+}
+
+/// Digests of the valid tokens, if any is required. Comparing digests keeps timing from revealing a
+/// token.
+pub(super) struct Tokens(Option<Vec<digest::Digest>>);
+
+impl Tokens {
+    pub(crate) fn read(file: Option<&Path>) -> Result<Self, Box<dyn Error>> {
+        file.map(read_tokens).transpose().map(Self)
     }
 
     /// Whether a request with this `Authorization` header is allowed.
     pub(crate) fn allows(&self, authorization: &str) -> bool {
-        let Some(tokens) = &self.tokens else { return true };
+        let Some(tokens) = &self.0 else { return true };
         let (scheme, token) = authorization.split_once(' ').unwrap_or_default();
         let given = digest::digest(&digest::SHA256, token.trim().as_bytes());
         scheme.eq_ignore_ascii_case("bearer")

@@ -154,12 +154,18 @@ async fn serve(listener: Arc<Listener>, mut socket: TcpStream, peer: SocketAddr)
         }
     }
 
-    let Some(mut stream) = Box::pin(listener.handshake(&mut socket, peer)).await else { return };
+    let Some((mut stream, certificates)) = Box::pin(listener.handshake(&mut socket, peer)).await
+    else {
+        return;
+    };
     if listener.config.protocol != Protocol::Syslog {
-        return Box::pin(http::serve(&mut *stream, peer, &listener)).await;
+        let requests = Box::pin(http::serve(&mut *stream, peer, &listener));
+        listener.while_trusted(certificates, peer, requests).await;
+        return;
     }
 
-    let is_confirmed = syslog::serve(&mut *stream, peer, &listener).await;
+    let messages = Box::pin(syslog::serve(&mut *stream, peer, &listener));
+    let is_confirmed = listener.while_trusted(certificates, peer, messages).await == Some(true);
     drop(stream);
     if is_confirmed {
         // If this fails, the sender sees a reset, which is safe.

@@ -92,7 +92,7 @@ fn check(head: &Parts, payload: Payload, listener: &Listener) -> Result<(), Fail
     if head.method != Method::POST {
         return Err(Failure::new(StatusCode::METHOD_NOT_ALLOWED, "send logs with POST"));
     }
-    if !listener.credentials.lock().allows(header(head, "authorization")) {
+    if !listener.tokens.lock().allows(header(head, "authorization")) {
         return Err(Failure::new(
             StatusCode::UNAUTHORIZED,
             "missing or invalid token; send `Authorization: Bearer TOKEN`",

@@ -173,9 +173,10 @@ impl Connection<'_> {
 
 impl Drop for Connection<'_> {
     fn drop(&mut self) {
-        // Cancelled at shutdown. The number of unread messages is unknown, so this counts one.
+        // Its task was cancelled. The number of unread messages is unknown, so this counts one.
         if !self.pending.is_empty() && !self.deframer.is_relp() {
-            let cause = "a TCP connection still had unread input at shutdown; RELP avoids this";
+            let cause = "a TCP connection still had unread input at shutdown, or when its CA was \
+                         removed; RELP avoids this";
             self.listener.source.drop_records(DropReason::Overflow, 1, cause);
         }
     }
