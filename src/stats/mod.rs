@@ -82,6 +82,8 @@ pub struct BatchCounters {
     pub(crate) evicted_at_open: Mutex<Losses>,
     /// Attempts to recover an orphan that failed and are repeated later.
     pub recovery_failures: Counter,
+    /// Why the latest of them has failed.
+    pub(crate) recovery_failure: Mutex<String>,
     /// Orphaned spools that the last scan skipped because they were written for another
     /// destination.
     pub slots_elsewhere: Counter,
@@ -380,6 +382,7 @@ impl Counters {
             notices,
             adopted_unreported,
             recovery_failures,
+            recovery_failure: self.batch.recovery_failure.lock().clone(),
             unrecorded: 0,
         }
     }
@@ -412,6 +415,7 @@ pub(crate) struct Health {
     pub adopted_unreported: u64,
     /// Failed attempts to recover an orphan.
     pub recovery_failures: u64,
+    recovery_failure: String,
     /// Log calls that the flight recorder skipped, because the record was too large or the thread
     /// had no buffer.
     pub unrecorded: u64,
@@ -420,6 +424,12 @@ pub(crate) struct Health {
 }
 
 impl Health {
+    /// Describes the latest failed attempt to recover an orphan.
+    pub(crate) fn recovery_warning(&self) -> String {
+        let cause = &self.recovery_failure;
+        format!("cannot recover an earlier process's records, which stay in its files: {cause}")
+    }
+
     /// Describes what is holding up delivery: the servers' errors, then the blocked queues. Returns
     /// `None` if no cause is known.
     pub(crate) fn obstacles(&self) -> Option<String> {

@@ -21,9 +21,6 @@ const INTERVAL: Duration = Duration::from_secs(60);
 /// reachable.
 const DELAY_MIN: Duration = Duration::from_secs(10);
 
-const UNRECOVERED: &str = "cannot recover an earlier process's records, which stay in its files; \
-    free space or fix the permissions of ring.dir and spool.dir";
-
 /// The reason for running a check.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Check {
@@ -113,7 +110,7 @@ impl Monitor {
         }
 
         if self.take_unreported(Subject::Recovery, health.recovery_failures, now, check) > 0 {
-            warn(WarningKind::Undelivered, 0, UNRECOVERED.to_owned());
+            warn(WarningKind::Undelivered, 0, health.recovery_warning());
         }
 
         let stored = stats.sender.stored;

@@ -247,6 +247,31 @@ fn drain_skips_the_spool_of_a_running_process() {
 }
 
 #[test]
+fn a_failed_recovery_names_the_file_and_the_error() {
+    let dir = tempfile::tempdir().unwrap();
+    let spool_dir = dir.path().join("spool");
+    let address = crate::support::reserved_address();
+    let url = format!("receivers://{address}/app");
+    let mut ship = Ship::start(&url, &spool_dir, "app");
+    ship.write(&lines(0, 5));
+    wait_for("\"records\":5", || spool(&spool_dir));
+    ship.kill();
+
+    // Even root cannot move an invalid segment into a quarantine that is a file.
+    let slot = &slots_below(&spool_dir)[0];
+    let segment = slot.join("00000000000000000001.seg");
+    std::fs::write(&segment, [b'x'; 5000]).unwrap();
+    std::fs::write(slot.join("quarantine"), "").unwrap();
+
+    let _receiver = ReceiverProcess::start_at(address, &dir.path().join("logs"), &[]);
+    let rings = rings_of(&spool_dir);
+    let drained = logdrive(&["drain", path(&spool_dir), "--to", &url, "--set", &rings]);
+
+    let cause = format!("cannot quarantine {}: ", segment.display());
+    assert!(text(&drained.stderr).contains(&cause), "{drained:?}");
+}
+
+#[test]
 fn drain_keeps_and_reports_records_after_its_deadline() {
     let dir = tempfile::tempdir().unwrap();
     let spool_dir = dir.path().join("spool");

@@ -408,16 +408,23 @@ impl Adoption {
     fn on_failure(&mut self, candidate: Candidate, failure: Failure) {
         self.has_failed = true;
         let counters = &self.shared.counters.batch;
-        match failure {
-            Failure::Error(_cause) => {
+        let cause = match failure {
+            Failure::Error(cause) => {
                 counters.spool_errors.add(1);
                 if !candidate.moves_rings && self.slot_dirs.ring != self.slot_dirs.spool {
                     self.with_arena.push(Candidate { moves_rings: true, ..candidate });
                     return;
                 }
+                cause.to_string()
             }
-            Failure::Panic => counters.panics.add(1),
-        }
+            Failure::Panic => {
+                counters.panics.add(1);
+                "reading them panicked".to_owned()
+            }
+        };
+
+        // Whoever sees the new count must find its cause.
+        *counters.recovery_failure.lock() = cause;
         counters.recovery_failures.add(1);
         self.postpone(candidate.instance);
     }

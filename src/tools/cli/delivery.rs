@@ -339,7 +339,12 @@ impl Delivery {
             stats.refused.push((STOPPED, self.stopped));
         }
 
-        let earlier = self.client.main_health().delivery.earlier_losses;
+        let health = self.client.main_health();
+        if health.recovery_failures > 0 {
+            self.warn(&health.recovery_warning());
+        }
+
+        let earlier = health.delivery.earlier_losses;
         let mut losses = Losses::with_reasons(&stats, &earlier);
         // The records of a truncated ring file were counted above.
         losses.set_truncations(0);
