@@ -18,10 +18,12 @@ pub(crate) use tickets::Tickets;
 
 /// `KRB5KDC_ERR_S_PRINCIPAL_UNKNOWN`.
 const UNKNOWN_SERVER: i32 = -1_765_328_377;
+/// `KRB5_REALM_UNKNOWN` and `KRB5_CONFIG_NODEFREALM`.
+const UNKNOWN_REALM: [i32; 2] = [-1_765_328_230, -1_765_328_160];
 
 /// A failure, in the library's words, which contain no key or ticket.
 #[derive(Clone, Debug, thiserror::Error)]
-#[error("{message}")]
+#[error("{message}{}", self.advice())]
 pub(crate) struct Error {
     /// The library's error code, or 0.
     code: i32,
@@ -32,6 +34,14 @@ impl Error {
     /// Whether the KDC does not know the service's principal.
     pub(crate) fn is_unknown_server(&self) -> bool {
         self.code == UNKNOWN_SERVER
+    }
+
+    fn advice(&self) -> &'static str {
+        if UNKNOWN_REALM.contains(&self.code) {
+            "; check /etc/krb5.conf or set KRB5_CONFIG (java.security.krb5.conf is not read)"
+        } else {
+            ""
+        }
     }
 
     fn new(message: impl Into<String>) -> Self {

@@ -178,6 +178,12 @@ fn a_failed_login_names_its_cause() {
         assert_doctor(&kdc, &format!("{url}&{options}"), false, words);
     }
 
+    let configuration = fs::read_to_string(kdc.file("krb5.conf")).unwrap();
+    let (without_realms, _) = configuration.split_once("[realms]").unwrap();
+    fs::write(kdc.file("other.conf"), without_realms).unwrap();
+    let mut doctor = logdrive(&kdc, &kdc.env, &["doctor", &format!("{url}&{KEYTAB}")]);
+    assert_prints(doctor.env("KRB5_CONFIG", "other.conf"), false, "set KRB5_CONFIG");
+
     kdc.set_running(false);
     let mut doctor = logdrive(&kdc, &kdc.env, &["doctor", &url, "--within=1m"]);
     assert_prints(doctor.env("KRB5_CLIENT_KTNAME", "shop"), false, "Cannot contact any KDC");
