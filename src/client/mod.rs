@@ -159,6 +159,9 @@ struct ClientInner {
 pub enum Start {
     /// When it is opened.
     Now,
+    /// Like `Now`, for an adapter that cannot return an error to the program. Records wait for a
+    /// secret that cannot be read, as they do with `Lazy`.
+    NowAwaitingSecrets,
     /// At its first record. A server that opens a client and then only forks workers thus has no
     /// files or threads itself. Opening still checks the options and directories.
     Lazy,
@@ -258,8 +261,14 @@ impl Client {
         let locks = pipeline::rotate_on_open(&mut settings);
 
         let settings = Arc::new(settings);
+        if start != Start::Now {
+            for destination in settings.each_destination() {
+                pipeline::credentials::allow_late_secrets(destination);
+            }
+        }
+
         let fork_chain = match start {
-            Start::Now => ForkChain::start(settings, Vec::new()),
+            Start::Now | Start::NowAwaitingSecrets => ForkChain::start(settings, Vec::new()),
             Start::Lazy => ForkChain::lazy(settings),
         };
         let client = Self::over(fork_chain.map_err(start_error)?.holding(locks), None);

@@ -2,10 +2,10 @@
 
 use std::sync::OnceLock;
 
-use crate::support::aws::{diagnose, ship};
-use crate::support::certificates;
+use crate::support::aws::{diagnose, run, ship};
 use crate::support::endpoint::Endpoint;
 use crate::support::test_env::TestEnv;
+use crate::support::{certificates, reserved_address};
 
 const KEY: [(&str, &str); 3] = [
     ("AWS_ACCESS_KEY_ID", "MADEUP"),
@@ -99,6 +99,85 @@ fn a_refused_request_is_kept_and_signed_anew() {
 
         assert!(server.requests().len() > 1 && !output.contains("hunter"), "{output}");
     }
+}
+
+#[test]
+fn a_mistake_in_the_set_up_of_cloudwatch_drops_no_record() {
+    let iam = "aws.region=eu-west-1&aws.credentials=environment";
+    let bearer = "sasl.insecure_cleartext=true&http.headers=Authorization:Bearer%20made-up";
+    let with_group = &*format!("{bearer},X-Aws-Log-Group:shop");
+    let no_stream = "The specified log stream does not exist.";
+    let no_header = "Request headers for log group or log stream cannot be null or empty";
+
+    for (options, error, is_kept) in [
+        (with_group, no_stream, true),
+        (with_group, "AccessDeniedException", true),
+        (iam, no_header, true),
+        (bearer, no_header, true),
+        (with_group, "invalid record", false),
+        // Another server may quote a record that has these words.
+        (bearer, "invalid record: access denied", false),
+    ] {
+        let env = TestEnv::new();
+        let first = OnceLock::new();
+        let server = Endpoint::start(move |_| match first.set(()) {
+            Ok(()) => (400, error.to_owned()),
+            Err(()) => (200, String::new()),
+        });
+        let url = env.url_with_scheme("otlp", &[server.address], options);
+
+        let (is_delivered, output) = run(&env, &["ship", "--deadline=1m", "--to", &url], &KEY);
+
+        assert_eq!(is_delivered, is_kept, "{options}: {error}: {output}");
+    }
+}
+
+#[test]
+fn an_issuer_on_loopback_is_reached_without_the_proxy() {
+    let env = TestEnv::new();
+    let proxy = Endpoint::start(|_| (403, String::new()));
+    let file = crate::path_string(&env.file("token"));
+    certificates::write(file.as_ref(), "hunter3");
+
+    for scheme in ["http", "https"] {
+        let issuer = format!("{scheme}://{}", reserved_address());
+        let web = [
+            ("AWS_ENDPOINT_URL_STS", &*issuer),
+            ("AWS_ROLE_ARN", "shop"),
+            ("AWS_WEB_IDENTITY_TOKEN_FILE", &file),
+        ];
+        let oauth = format!(
+            "sasl.mechanism=oauthbearer&sasl.token_url={issuer}&sasl.assertion_file={file}"
+        );
+        for login in ["aws.region=eu-west-1&aws.credentials=environment", &oauth] {
+            let options = format!("{login}&proxy.url=http://{}", proxy.address);
+            let url = env.url_with_scheme("otlp+tls", &[reserved_address()], &options);
+            diagnose(&env, &url, &web, "refused");
+        }
+    }
+    assert_eq!(proxy.requests(), [""; 0]);
+}
+
+#[test]
+fn a_token_file_that_is_gone_still_renews_the_key() {
+    let env = TestEnv::new();
+    let file = crate::path_string(&env.file("token"));
+    certificates::write(file.as_ref(), "hunter3");
+    let removed = file.clone();
+    let issuer = Endpoint::start(move |request| match std::fs::remove_file(&removed) {
+        Ok(()) => (500, String::new()),
+        Err(_) => issue(request),
+    });
+    let server = Endpoint::start(|_| (200, String::new()));
+    let web = [
+        ("AWS_ENDPOINT_URL_STS", &*format!("http://{}", issuer.address)),
+        ("AWS_ROLE_ARN", "shop"),
+        ("AWS_WEB_IDENTITY_TOKEN_FILE", &file),
+    ];
+
+    ship(&env, &url(&env, "otlp", &server, "environment"), &web);
+
+    assert_eq!(issuer.requests().len(), 2);
 }
 
 #[test]

@@ -15,9 +15,11 @@ mod bad_server;
 mod openssl;
 mod private_certificates;
 mod readers;
+mod removed_ca;
 mod rotation;
 mod secrets;
 mod tokens;
+mod unreadable;
 
 use support::tls::{bundle, path_string, start, tls_arguments};
 

@@ -15,9 +15,10 @@ use rustls::version::{TLS12, TLS13};
 use rustls::{ServerConfig, ServerConnection, SupportedProtocolVersion};
 
 use crate::openssl::{CA, LEAF, MIDDLE, Openssl, P256, ROOT, Request};
+use crate::support::certificates::Authority;
 use crate::support::process::Running;
 use crate::support::test_env::TestEnv;
-use crate::support::{reserved_address, wait};
+use crate::support::{logdrive, reserved_address, wait};
 
 const HOST: &str = "a.logs.test";
 const NAMED: &str = "subjectAltName=DNS:a.logs.test";
@@ -57,6 +58,24 @@ impl<'a> Trial<'a> {
     fn we_refuse(self, words: &str) {
         let error = self.ours().expect_err(words);
         assert!(error.contains(words), "{words}: {error}");
+    }
+
+    /// Whether a receiver admits `leaf` as a client.
+    fn receiver_accepts(self) -> bool {
+        let env = TestEnv::new();
+        let mut arguments = crate::tls_arguments(&Authority::new("other"), env.disk(), "server");
+        let trusted = self.openssl.join("trusted", self.trusted);
+        arguments.push(format!("--tls-client-ca={}", trusted.display()));
+        let receiver = crate::start(&env.receiver_dir(0), &arguments);
+
+        let options = format!(
+            "tls.insecure_skip_verification=true&tls.certificate_file={}&tls.key_file={}",
+            self.openssl.join("sent", self.sent).display(),
+            self.openssl.path("leaf.key").display()
+        );
+        let url = env.url_with_scheme("receivers+tls", &[receiver.address], &options);
+        let output = logdrive(&["doctor", "--within=1m", &url]);
+        String::from_utf8_lossy(&output.stdout).contains("connected to")
     }
 
     fn openssl_accepts(self) -> bool {
@@ -278,6 +297,65 @@ fn every_ca_of_a_chain_is_checked() {
         sent.both_refuse(words);
         in_file.we_refuse(words);
     }
+}
+
+#[test]
+fn a_certificate_that_forbids_it_signs_for_no_server_and_no_client() {
+    let openssl = Openssl::new();
+    let trial = Trial::new(&openssl);
+    openssl.issue("middle", MIDDLE);
+    openssl.issue("leaf", Request { issuer: "middle", extensions: NAMED, ..LEAF });
+    openssl.join("valid.pem", &["middle"]);
+
+    let no_signing = "keyUsage=digitalSignature";
+    for extensions in [NO_CA, no_signing, &format!("{CA}\n{no_signing}")] {
+        openssl.renew("middle", Request { extensions, ..MIDDLE });
+        for refused in [
+            Trial { trusted: &["middle"], ..trial },
+            Trial { trusted: &["ca", "middle"], ..trial },
+            Trial { sent: &["leaf", "middle"], ..trial },
+        ] {
+            refused.both_refuse("is not a CA");
+            assert!(!refused.receiver_accepts(), "{extensions}");
+        }
+
+        for with_valid_path in [
+            Trial { trusted: &["middle", "valid"], ..trial },
+            Trial { sent: &["leaf", "middle", "valid"], ..trial },
+        ] {
+            assert_eq!(with_valid_path.ours(), Ok(()));
+            assert!(with_valid_path.receiver_accepts(), "{extensions}");
+        }
+    }
+
+    let extensions = &format!("{NAMED}\n{NO_CA}\n{no_signing}");
+    openssl.renew("leaf", Request { issuer: "leaf", extensions, ..LEAF });
+    let pinned = Trial { trusted: &["leaf"], ..trial };
+    pinned.both_accept();
+    assert!(pinned.receiver_accepts());
+}
+
+#[test]
+fn the_client_certificate_of_the_manual_is_not_valid_for_a_server() {
+    let openssl = Openssl::new();
+    let (_, section) = include_str!("../../docs/security.md").split_once("## Mutual TLS").unwrap();
+    let recipe = section.split("```").nth(1).unwrap().strip_prefix("sh").unwrap();
+    let made = Command::new("sh").args(["-ec", recipe]).current_dir(openssl.path("")).output();
+    assert!(made.unwrap().status.success());
+
+    let trial = Trial { host: Some("localhost"), ..Trial::new(&openssl) };
+    let present = |name: &str| {
+        openssl.join("leaf.pem", &[name]);
+        fs::copy(openssl.path(&format!("{name}.key")), openssl.path("leaf.key")).unwrap();
+    };
+
+    present("server");
+    trial.both_accept();
+
+    present("client");
+    trial.both_refuse("key usage");
+    Trial { host: None, ..trial }.both_refuse("key usage");
+    assert!(trial.receiver_accepts());
 }
 
 #[test]

@@ -1,5 +1,6 @@
 //! Tokens from an OAuth server or a command: issuers' variations, renewal, and failed logins.
 
+use std::fmt::Display;
 use std::net::{SocketAddr, TcpListener};
 use std::process::Command;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -41,7 +42,7 @@ fn url(env: &TestEnv, server: SocketAddr, options: &str) -> String {
     env.url_with_scheme("http", &[server], &options)
 }
 
-fn oauth(env: &TestEnv, issuer: SocketAddr) -> String {
+fn oauth(env: &TestEnv, issuer: impl Display) -> String {
     let file = env.file("secret");
     certificates::write(&file, SECRET);
     let file = file.display();
@@ -188,11 +189,13 @@ fn the_proxy_of_the_environment_is_suggested_and_then_used_for_each_host_separat
     assert!(doctor(&proxied, &[variable, ("no_proxy", "127.0.0.0/8")]).contains("refused"));
     assert!(proxy.requests().is_empty());
 
-    let issuer = reserved_address();
+    // Only the proxy sees this name.
+    let issuer = "issuer.invalid:443";
     let options = oauth(&env, issuer).replace("http:", "https:") + "&proxy.url=environment";
     let with_issuer = url(&env, server, &options);
+    let server = &*server.to_string();
     for (url, tunnelled, direct) in [(proxied, server, issuer), (with_issuer, issuer, server)] {
-        let text = doctor(&url, &[variable, ("NO_PROXY", &direct.to_string())]);
+        let text = doctor(&url, &[variable, ("NO_PROXY", direct)]);
         assert!(text.contains(&format!("did not connect to {tunnelled}: HTTP 403")), "{text}");
         assert!(!text.contains("hunter"), "{text}");
         assert!(proxy.requests().last().unwrap().contains("Basic bWU6aHVudGVyQA=="));

@@ -83,30 +83,57 @@ pub unsafe extern "C" fn logdrive_open_shared(
     error: *mut c_char,
     error_size: usize,
 ) -> i32 {
+    // SAFETY: promised by the caller.
+    unsafe { share(url, Start::Now, client, TextBuffer::new(error, error_size)) }
+}
+
+/// Like logdrive_open_shared, for a sink whose program runs on after an error. It succeeds even if
+/// a certificate, key, password or token is missing or unusable. Records then wait in the spool
+/// until it appears, and a warning names it.
+///
+/// # Safety
+/// `url` is NULL or NUL-terminated; `client` is writable; `error` has `error_size` bytes.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn logdrive_open_for_sink(
+    url: *const c_char,
+    client: *mut *mut ClientHandle,
+    error: *mut c_char,
+    error_size: usize,
+) -> i32 {
+    // SAFETY: promised by the caller.
+    unsafe { share(url, Start::NowAwaitingSecrets, client, TextBuffer::new(error, error_size)) }
+}
+
+/// # Safety
+/// `url` is NULL or NUL-terminated; `client` is writable.
+unsafe fn share(
+    url: *const c_char,
+    start: Start,
+    client: *mut *mut ClientHandle,
+    report: TextBuffer,
+) -> i32 {
     guard::blocking(|| {
-        // SAFETY: promised by the caller.
-        let report = unsafe { TextBuffer::new(error, error_size) };
         report.report((|| {
             // SAFETY: promised by the caller.
             let url = unsafe {
                 arguments::store(client, std::ptr::null_mut())?;
                 if url.is_null() { None } else { Some(arguments::c_text(url, "url")?) }
             };
-            let handle = open_shared(url)?;
+            let handle = open_shared(url, start)?;
             // SAFETY: promised by the caller.
             unsafe { arguments::store(client, handle) }.map_err(Error::from)
         })())
     })
 }
 
-fn open_shared(url: Option<&str>) -> Result<*mut ClientHandle, Error> {
+fn open_shared(url: Option<&str>, start: Start) -> Result<*mut ClientHandle, Error> {
     if let Some(handle) = handles::shared_client(url) {
         return Ok(handle);
     }
     let mut config = url.map_or_else(|| Ok(Config::new()), Config::from_url)?;
     config.load_environment(std::env::vars_os())?;
     // A lazy start would create the files in the first log call, which may be a crash handler's.
-    let shared_handle = Client::lease(&config, Start::Now, None)?;
+    let shared_handle = Client::lease(&config, start, None)?;
     stale::follow_options(shared_handle.client());
     let open = shared_handle.client().clone();
     let sharing = Sharing { url: url.map(str::to_owned), _shared_handle: shared_handle };

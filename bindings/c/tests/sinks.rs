@@ -299,6 +299,25 @@ fn redacted_lines(name: &str, flags: &[&str]) -> String {
 }
 
 #[test]
+fn a_sink_spools_its_records_while_a_secret_is_missing() {
+    let dir = tempfile::tempdir().unwrap();
+    let program = compile("spdlog_secret", &support::package_flags("spdlog"), dir.path());
+    let server = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let at = dir.path().display();
+    let url = format!(
+        "receivers+tls://{}/app?ring.dir={at}/ring&spool.dir={at}/spool&tls.ca_file={at}/late.pem",
+        server.local_addr().unwrap()
+    );
+
+    let output = support::run(Command::new(program).arg(url));
+
+    let warnings = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success(), "{output:?}");
+    assert!(warnings.contains("left 1 record in the spool"), "{warnings}");
+    assert!(warnings.contains("late.pem: No such file"), "{warnings}");
+}
+
+#[test]
 fn only_our_spdlog_sink_gets_a_redacted_mdc() {
     let flags = ["-DSPDLOG_COMPILED_LIB", "-DSPDLOG_FMT_EXTERNAL", "-lspdlog", "-lfmt"];
     assert_eq!(
@@ -311,7 +330,8 @@ fn only_our_spdlog_sink_gets_a_redacted_mdc() {
 fn quills_named_arguments_are_redacted_in_any_pattern() {
     let message = "{a} 47 with [REDACTED] and [REDACTED]";
     let named = "order: 47, auth: [REDACTED], pin: [REDACTED]";
-    let expected = format!("{message} | {named}\n{message:.18}\n{named}\n");
+    let moved = r"\x01 [REDACTED] of [REDACTED]";
+    let expected = format!("{message} | {named}\n{message:.18}\n{named}\n{moved}\n");
     assert_eq!(redacted_lines("quill_redact", &[]), expected);
 }
 

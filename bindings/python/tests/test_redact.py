@@ -113,3 +113,15 @@ def test_a_formatter_gets_a_masked_named_tuple(output):
     log.info("paid", extra={"card": collections.namedtuple("Card", "number kind")(7, "debit")})
     log.handlers[0].close()
     assert read() == "# debit\n"
+
+
+def test_values_that_overlap_or_share_a_name_are_masked_whole(output) -> None:
+    target, read = output
+    handler = logdrive.Handler(target, redact=NAMES)
+    handler.setFormatter(logging.Formatter("%(message)s %(card)s"))
+    fields = {"pin": "5556", "card": [{"number": "40005556"}, {"number": "41115556"}]}
+
+    handler.handle(logging.makeLogRecord({"msg": "40005556 or 41115556", "levelno": logging.ERROR, **fields}))
+    handler.close()
+
+    assert read() == "# or # [{'number': '#'}, {'number': '#'}]\n"

@@ -69,9 +69,7 @@ impl<L: Log> Formatter<L> {
         }
 
         let mut message = Cow::from(text_of(record.args()));
-        for secret in &masked.secrets {
-            remove_echoes(&mut message, secret);
-        }
+        remove_echoes(&mut message, masked.secrets.iter().map(Vec::as_slice));
 
         let message = String::from_utf8_lossy(&message);
         let mut copy = record.to_builder();

@@ -202,9 +202,6 @@ impl ForkChain {
     /// URL's topic as its first stream.
     pub(crate) fn lazy(settings: Arc<Settings>) -> Result<Self, StartError> {
         pipeline::probe(&settings)?;
-        for destination in settings.each_destination() {
-            pipeline::credentials::read_initial_secrets(destination);
-        }
 
         let held_log_files = Mutex::new(HeldLogFiles::open(&settings));
         Ok(Self { held_log_files, ..Self::unstarted(settings) })

@@ -1,4 +1,4 @@
-//! Recognizes the errors with which AWS refuses a signed request whatever its records are.
+//! Recognizes the errors with which AWS refuses a request whatever its records are.
 //!
 //! CloudWatch sends them with status 400, which otherwise makes the records dead letters.
 
@@ -27,6 +27,9 @@ const SIGNATURE: [&str; 12] = [
 const PERMISSION: [&str; 4] = ["accessdenied", "access denied", "notauthorized", "not authorized"];
 const MISSING: [&str; 3] =
     ["resourcenotfound", "log group does not exist", "log stream does not exist"];
+/// CloudWatch's words for a request that names no log group or log stream.
+const NO_HEADERS: &str = "headers for log group or log stream";
+const HEADERS: [&str; 4] = [NO_HEADERS, "x-aws-log-", "loggroupname", "logstreamname"];
 const THROTTLING: [&str; 2] = ["throttling", "rate exceeded"];
 /// AWS refuses a signature whose time differs from its own by more.
 const SKEW_SECONDS_MAX: i64 = 300;
@@ -40,11 +43,13 @@ pub(crate) enum Refusal {
     Permission,
     /// CloudWatch's log group or log stream does not exist.
     Missing,
+    /// The headers that name them are absent or invalid.
+    Headers,
     Throttling,
 }
 
 impl Refusal {
-    /// Classifies a response that has arrived at the Unix time `now_ms`.
+    /// Classifies the response to a signed request, which has arrived at the Unix time `now_ms`.
     pub(crate) fn of_response(response: &Response, now_ms: i64) -> Option<Self> {
         if !matches!(response.status, 400 | 401 | 403) {
             return None;
@@ -60,15 +65,30 @@ impl Refusal {
         }
     }
 
+    /// Classifies the response to a request with a bearer token or no login.
+    pub(crate) fn of_unsigned(response: &Response, is_cloudwatch: bool) -> Option<Self> {
+        if !matches!(response.status, 400 | 401 | 403) {
+            return None;
+        }
+
+        let message = message(response);
+        if is_cloudwatch {
+            return Self::of_message(&message);
+        }
+        // Another server may quote an invalid record, in which the other phrases are common.
+        message.contains(NO_HEADERS).then_some(Self::Headers)
+    }
+
     /// Classifies an error by its text.
     pub(crate) fn of_message(message: &str) -> Option<Self> {
         let message = message.to_ascii_lowercase();
-        let kinds: [(&[&str], Self); 5] = [
+        let kinds: [(&[&str], Self); 6] = [
             (&CLOCK, Self::Clock(None)),
             (&SIGNATURE, Self::Signature),
             (&PERMISSION, Self::Permission),
             (&MISSING, Self::Missing),
             (&THROTTLING, Self::Throttling),
+            (&HEADERS, Self::Headers),
         ];
         let found = kinds.iter().find(|(parts, _)| parts.iter().any(|it| message.contains(it)));
         found.map(|(_, refusal)| *refusal)
@@ -85,6 +105,9 @@ impl Refusal {
             Self::Signature => "check the AWS credentials and the region".to_owned(),
             Self::Permission => "check the AWS credentials and their access policies".to_owned(),
             Self::Missing => "create the log group and its log stream".to_owned(),
+            Self::Headers => {
+                "check x-aws-log-group and x-aws-log-stream in http.headers".to_owned()
+            }
             Self::Throttling => "check the service's quotas".to_owned(),
         }
     }
@@ -94,7 +117,7 @@ impl Refusal {
         let Response { status, retry_after, .. } = *reply.response;
         let (hint, scope) = match self {
             Self::Clock(_) | Self::Signature => (RetryHint::Denied, Scope::Server),
-            Self::Permission | Self::Missing => (RetryHint::Denied, Scope::Topic),
+            Self::Permission | Self::Missing | Self::Headers => (RetryHint::Denied, Scope::Topic),
             Self::Throttling => (RetryHint::Throttled, Scope::Topic),
         };
 

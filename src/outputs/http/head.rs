@@ -1,6 +1,5 @@
 //! The head of a request: its target, `Host`, credentials and custom headers.
 
-use std::cmp::Reverse;
 #[cfg(feature = "tls")]
 use std::sync::Arc;
 
@@ -9,6 +8,8 @@ use base64::engine::general_purpose::STANDARD;
 use zeroize::Zeroizing;
 
 #[cfg(feature = "tls")]
+use crate::outputs::aws;
+#[cfg(feature = "tls")]
 use crate::outputs::aws::refusal::Refusal;
 #[cfg(feature = "tls")]
 use crate::outputs::aws::request::{RequestSigner, unambiguous};
@@ -16,15 +17,7 @@ use crate::outputs::http::Reply;
 use crate::outputs::request::HttpOptions;
 use crate::outputs::sasl::{Credentials, Secret, joined};
 use crate::outputs::session::{Answer, Broken, ConnectionInfo};
-use crate::primitives::sort;
-
-/// The minimum length of a secret that is redacted. Shorter ones would match ordinary words and
-/// status codes.
-const REDACTED_BYTES_MIN: usize = 4;
-/// The minimum length of an alphanumeric substring of a secret that is redacted separately. A
-/// server that quotes a secret may escape its punctuation, and the whole secret would then not
-/// match.
-const RUN_BYTES_MIN: usize = 6;
+use crate::record::redact::without_credentials;
 
 /// Takes the body of a request as it is sent, and returns the header lines that sign it, if any.
 pub(crate) type Sign = Box<dyn FnOnce(&[u8]) -> String + Send>;
@@ -35,10 +28,12 @@ pub(crate) struct Head {
     /// Header lines, each ending in CRLF.
     lines: Zeroizing<Vec<u8>>,
     has_content_type: bool,
-    /// The secrets to redact from server messages, longest first because one may contain another.
+    /// The secrets to redact from server messages.
     secrets: Vec<Secret>,
     #[cfg(feature = "tls")]
     signer: Option<Arc<RequestSigner>>,
+    #[cfg(feature = "tls")]
+    is_cloudwatch: bool,
 }
 
 impl Head {
@@ -60,13 +55,6 @@ impl Head {
             .map(|credentials| authorization(token_kind, credentials, &mut secrets))
             .transpose()?
             .flatten();
-
-        let runs =
-            secrets.iter().flat_map(|it| it.expose().split(|it| !it.is_ascii_alphanumeric()));
-        let runs = Vec::from_iter(runs.filter(|it| it.len() >= RUN_BYTES_MIN).map(Secret::copy_of));
-        secrets.extend(runs);
-        secrets.retain(|secret| secret.expose().len() >= REDACTED_BYTES_MIN);
-        sort::by_key(&mut secrets, |secret| Reverse(secret.expose().len()));
 
         let host = host(info.host, info.port, options.is_tls);
         let headers: Vec<(&str, &[u8])> = [
@@ -94,6 +82,10 @@ impl Head {
                 }
                 _ => None,
             },
+            #[cfg(feature = "tls")]
+            is_cloudwatch: is_custom("x-aws-log-group")
+                || is_custom("x-aws-log-stream")
+                || aws::host::service(info.host) == Some("logs"),
         })
     }
 
@@ -144,21 +136,27 @@ impl Head {
         Box::new(|_| String::new())
     }
 
-    /// Returns the outcome of each batch if a signed request was refused whatever its records are.
+    /// Returns the outcome of each batch if AWS has refused a request whatever its records are.
     #[cfg_attr(not(feature = "tls"), expect(unused_variables))]
     pub(crate) fn refusal(&self, reply: &Reply<'_>) -> Option<Vec<Answer>> {
         #[cfg(feature = "tls")]
-        if let Some(signer) = &self.signer {
-            return Some(Refusal::of_response(reply.response, signer.now_ms())?.answers(reply));
+        if let Some(refusal) = self.aws_refusal(reply) {
+            return Some(refusal.answers(reply));
         }
         None
     }
 
+    #[cfg(feature = "tls")]
+    fn aws_refusal(&self, reply: &Reply<'_>) -> Option<Refusal> {
+        match &self.signer {
+            Some(signer) => Refusal::of_response(reply.response, signer.now_ms()),
+            None => Refusal::of_unsigned(reply.response, self.is_cloudwatch),
+        }
+    }
+
     /// Removes this connection's secrets from a server's text, which may quote the request.
     pub(crate) fn redact(&self, text: &str) -> String {
-        self.secrets.iter().fold(text.to_owned(), |text, secret| {
-            text.replace(&*String::from_utf8_lossy(secret.expose()), "[REDACTED]")
-        })
+        without_credentials(text, &Vec::from_iter(self.secrets.iter().map(Secret::expose)))
     }
 }
 

@@ -4,9 +4,11 @@
 //! shows the last lines to the person who runs it, without whatever resembles a secret.
 
 #[cfg(feature = "cli")]
-use super::redact::{REDACTED, quote};
+use super::redact::quote;
 #[cfg(feature = "cli")]
 use crate::config::is_credential;
+#[cfg(feature = "cli")]
+use crate::record::redact::REDACTED;
 
 /// Errors of shells, Python, Node.js, curl, OAuth servers and AWS's tools, the most precise first.
 const KNOWN_CAUSES: &[&str] = &[

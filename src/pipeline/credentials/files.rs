@@ -1,121 +1,101 @@
-//! Reads the TLS, SASL and HTTP credentials from the files and variables that the settings name.
-//!
-//! Files are compared by content. A changed set is used only if it is valid as a whole, because a
-//! certificate and its key may be replaced at different times.
+//! Makes the keyring for a destination's servers from files and variables, whenever their contents
+//! change.
 
 use std::sync::Arc;
 
-use zeroize::Zeroizing;
-
 use super::error::CredentialsError;
 use super::keyring::Keyring;
+use super::reader::{Reading, SecretReader};
 use super::renewer::{Fetched, Source};
-use crate::config::secrets::{HttpSecrets, Secrets};
-use crate::config::{
-    HeaderTemplate, ProxySettings, SaslMechanism, SaslSettings, Settings, TlsSettings, quoting,
-};
+use crate::config::secrets::Current;
+use crate::config::{SaslMechanism, SaslSettings, Settings};
+use crate::outputs::request::CustomHeader;
 #[cfg(feature = "tls")]
 use crate::outputs::sasl::Hash;
 #[cfg(not(feature = "tls"))]
 use crate::outputs::sasl::SaslError;
 use crate::outputs::sasl::{Credentials, Secret};
-use crate::outputs::transport::private_file;
-use crate::outputs::transport::tls::{Connector, Files, Material, TlsError};
+use crate::outputs::transport::tls::{Connector, Material, Verification};
 
-/// The maximum size of a secret. It leaves room for OAuth tokens of several kilobytes.
-pub(super) const SECRET_BYTES_MAX: usize = 16 << 10;
+#[derive(Default, PartialEq)]
+struct Secrets {
+    tls: Material,
+    sasl: Option<Secret>,
+    headers: Vec<CustomHeader>,
+    proxy: Option<Secret>,
+}
 
 pub(super) struct FileSource {
-    has_tls: bool,
-    tls: TlsSettings,
+    reader: SecretReader,
+    /// `None` without TLS.
+    verification: Option<Verification>,
     sasl: SaslSettings,
-    headers: Vec<HeaderTemplate>,
-    proxy: ProxySettings,
-    /// What was last read, in order to detect changes.
-    seen: Option<Secrets>,
+    has_http_secrets: bool,
+    /// What the latest keyring was made of, in order to detect changes.
+    in_use: Secrets,
 }
 
 impl FileSource {
     /// With `has_issuer`, the `sasl.*` options are left to the issuer.
     pub(super) fn new(settings: &Settings, has_issuer: bool) -> Self {
         Self {
-            has_tls: settings.target.tls,
-            tls: settings.tls.clone(),
+            reader: SecretReader::new(settings),
+            verification: settings.target.tls.then(|| settings.tls.verification()),
             sasl: if has_issuer { SaslSettings::default() } else { settings.sasl.clone() },
-            headers: settings.http.templates.clone(),
-            proxy: settings.proxy.clone(),
-            seen: None,
+            has_http_secrets: !settings.http.templates.is_empty()
+                || settings.proxy.login().is_some(),
+            in_use: Secrets::default(),
         }
     }
 
     /// Whether there is nothing to reload.
     pub(super) fn is_empty(&self) -> bool {
-        !self.has_tls
+        self.verification.is_none()
             && self.sasl.mechanism == SaslMechanism::None
-            && self.headers.is_empty()
-            && self.proxy.login().is_none()
+            && !self.has_http_secrets
     }
 
-    /// Reads all credentials. Returns `None` if they are unchanged.
-    pub(super) fn read(&mut self) -> Result<Option<Keyring>, CredentialsError> {
-        let secrets = self.secrets()?;
-        if self.seen.as_ref() == Some(&secrets) {
-            return Ok(None);
-        }
-        self.accept(secrets).map(Some)
+    pub(super) fn first_keyring(&mut self) -> Result<Keyring, CredentialsError> {
+        let secrets = self.read()?;
+        self.make_keyring(secrets.value)
     }
 
-    /// Reads the credentials for the start of a pipeline, or else takes those of the client's open.
-    pub(super) fn read_first(&mut self, settings: &Settings) -> Result<Keyring, CredentialsError> {
-        let initial = &settings.initial_secrets;
-        let outcome = self.secrets().and_then(|secrets| self.accept(secrets));
-        if let Some(secrets) = initial.get() {
-            return outcome.or_else(|_| self.accept(secrets.clone()));
+    fn read(&self) -> Reading<Secrets> {
+        let mut secrets = Secrets::default();
+        let mut failure = None;
+
+        if self.verification.is_some() {
+            let authorities = self.reader.authorities()?;
+            let identity = self.reader.identity()?;
+            secrets.tls = Material { identity: identity.value.identity, ..authorities.value };
+            failure = authorities.failure.or(identity.failure);
         }
 
-        if let Some(mut secrets) = self.seen.clone() {
-            if secrets.sasl.is_none() {
-                // An issuer may have one.
-                secrets.sasl = read_secret(&settings.sasl)?;
-            }
-            initial.set(secrets);
+        if self.sasl.mechanism != SaslMechanism::None {
+            let sasl = self.reader.sasl()?;
+            secrets.sasl = sasl.value;
+            failure = failure.or(sasl.failure);
         }
-        outcome
+
+        let headers = self.reader.headers()?;
+        let proxy = self.reader.proxy()?;
+        secrets.headers = headers.value;
+        secrets.proxy = proxy.value;
+        Ok(Current { value: secrets, failure: failure.or(headers.failure).or(proxy.failure) })
     }
 
-    pub(super) fn secrets(&self) -> Result<Secrets, CredentialsError> {
-        let tls = self.files().read()?;
-        let sasl = read_secret(&self.sasl)?;
-        Ok(Secrets { tls, sasl, http: self.http_secrets()? })
-    }
-
-    fn accept(&mut self, secrets: Secrets) -> Result<Keyring, CredentialsError> {
-        let connector = if self.has_tls { Some(self.connector_of(&secrets.tls)?) } else { None };
+    fn make_keyring(&mut self, secrets: Secrets) -> Result<Keyring, CredentialsError> {
+        let connector = self.verification.map(|rules| Connector::new(&secrets.tls, rules));
         let sasl = secrets.sasl.clone().map(|secret| self.credentials(secret)).transpose()?;
-        let http = secrets.http.clone();
+        let keyring = Keyring {
+            connector: connector.transpose()?,
+            sasl: sasl.flatten().map(Arc::new),
+            headers: secrets.headers.clone(),
+            proxy: secrets.proxy.clone(),
+        };
 
-        self.seen = Some(secrets);
-        Ok(Keyring { connector, sasl: sasl.flatten().map(Arc::new), http })
-    }
-
-    fn http_secrets(&self) -> Result<HttpSecrets, CredentialsError> {
-        let headers: Result<_, _> = self.headers.iter().map(HeaderTemplate::read).collect();
-        let proxy = self.proxy.read_login();
-        Ok(HttpSecrets {
-            headers: headers.map_err(|cause| CredentialsError::Http("http.headers", cause))?,
-            proxy: proxy.map_err(|cause| CredentialsError::Http("proxy password", cause))?,
-        })
-    }
-
-    fn connector_of(&self, material: &Material) -> Result<Connector, TlsError> {
-        let connector = Connector::new(material, self.tls.verification());
-        connector.map_err(|error| self.files().locate(error))
-    }
-
-    fn files(&self) -> Files {
-        let TlsSettings { ca_file, certificate_file, key_file, .. } = &self.tls;
-        let identity = certificate_file.clone().zip(key_file.clone());
-        Files { authorities: ca_file.clone(), identity }
+        self.in_use = secrets;
+        Ok(keyring)
     }
 
     fn credentials(&self, secret: Secret) -> Result<Option<Credentials>, CredentialsError> {
@@ -142,38 +122,19 @@ impl FileSource {
 }
 
 impl Source<Option<Keyring>> for FileSource {
+    /// The value is `None` if nothing has changed.
     fn fetch(&mut self) -> Result<Fetched<Option<Keyring>>, CredentialsError> {
-        Ok(Fetched { value: self.read()?, lifetime: None })
+        let Current { value: secrets, failure } = self.read()?;
+        let value = match failure {
+            // The next reload reports a failure that lasts.
+            _ if secrets != self.in_use => Some(self.make_keyring(secrets)?),
+            Some(failure) => return Err(failure),
+            None => None,
+        };
+        Ok(Fetched { value, lifetime: None })
     }
 
     fn name(&self) -> &'static str {
         "the file system that holds the credentials"
     }
-}
-
-/// Reads the password, token or assertion, of which `sasl` names at most one.
-pub(super) fn read_secret(sasl: &SaslSettings) -> Result<Option<Secret>, CredentialsError> {
-    for (option, path) in [
-        ("sasl.password_file", &sasl.password_file),
-        ("sasl.token_file", &sasl.token_file),
-        ("sasl.assertion_file", &sasl.assertion_file),
-    ] {
-        if let Some(path) = path {
-            return first_line(&private_file::read(path)?, option).map(Some);
-        }
-    }
-
-    let Some(name) = &sasl.password_variable else { return Ok(None) };
-    let missing = |_| CredentialsError::NoVariable(quoting::variable(name).to_owned());
-    let value = Zeroizing::new(std::env::var(name).map_err(missing)?);
-    first_line(value.as_bytes(), "sasl.password_variable").map(Some)
-}
-
-pub(super) fn first_line(text: &[u8], what: &'static str) -> Result<Secret, CredentialsError> {
-    let line = text.split(|byte| *byte == b'\n').next().unwrap_or_default();
-    let line = line.strip_suffix(b"\r").unwrap_or(line);
-    if !(1..=SECRET_BYTES_MAX).contains(&line.len()) || line.contains(&0) {
-        return Err(CredentialsError::NoSecret(what));
-    }
-    Ok(Secret::copy_of(line))
 }

@@ -10,12 +10,15 @@ use std::time::Duration;
 
 use zeroize::Zeroizing;
 
-use crate::config::{HttpUrl, ProxySettings, Settings};
+use super::error::CredentialsError;
+use super::reader::SecretReader;
+use crate::config::{HttpUrl, Settings};
 use crate::outputs::http::{Response, percent};
 use crate::outputs::sasl::Secret;
 use crate::outputs::transport::blocking::Connection;
 use crate::outputs::transport::proxy::Tunnel;
-use crate::outputs::transport::tls::{Connector, Files, TlsError, Verification};
+use crate::outputs::transport::route::Route;
+use crate::outputs::transport::tls::{Connector, Verification};
 use crate::outputs::transport::{Socket, SocketOptions};
 use crate::sys::process::gate;
 
@@ -60,19 +63,23 @@ impl Request<'_> {
 
 /// Makes each request on a connection of its own, and reads its files anew for each.
 pub(super) struct HttpClient {
-    files: Files,
-    proxy: ProxySettings,
+    secrets: SecretReader,
+    route: Route,
 }
 
 impl HttpClient {
-    pub(super) fn new(settings: &Settings) -> Self {
-        let files = Files { authorities: settings.tls.ca_file.clone(), identity: None };
-        Self { files, proxy: settings.proxy.clone() }
+    /// Fails if the CA file cannot be read. Invalid contents only fail the requests that need them.
+    pub(super) fn new(settings: &Settings) -> Result<Self, CredentialsError> {
+        let secrets = SecretReader::new(settings);
+        if let Err(error @ CredentialsError::Unreadable(_)) = secrets.authorities() {
+            return Err(error);
+        }
+        Ok(Self { secrets, route: settings.proxy.route.clone() })
     }
 
-    /// For an endpoint on this host or its link, which a proxy cannot reach.
+    /// For an endpoint on this host's link, which a proxy cannot reach.
     pub(super) fn without_proxy(self) -> Self {
-        Self { proxy: ProxySettings::default(), ..self }
+        Self { route: Route::default(), ..self }
     }
 
     /// Returns the response, whatever its status. An error does not repeat the URL.
@@ -84,7 +91,7 @@ impl HttpClient {
     }
 
     fn connect(&self, url: &HttpUrl) -> Result<Connection, String> {
-        let proxy = self.proxy.route.proxy_for(&url.host, url.port);
+        let proxy = self.proxy_for(url);
         let (host, port) = proxy.unwrap_or((&url.host, url.port));
         let addresses = gate::look_up(host, port);
         let addresses = addresses.map_err(|error| format!("cannot resolve {host}: {error}"))?;
@@ -106,8 +113,8 @@ impl HttpClient {
     fn connect_to(&self, address: SocketAddr, url: &HttpUrl) -> io::Result<Connection> {
         let options = SocketOptions { user_timeout: RESPONSE_TIMEOUT };
         let mut socket = Socket::connect(address, &options)?;
-        if self.proxy.route.proxy_for(&url.host, url.port).is_some() {
-            let login = self.proxy.read_login().map_err(io::Error::other)?;
+        if self.proxy_for(url).is_some() {
+            let login = self.secrets.proxy().map_err(io::Error::other)?.value;
             socket.tunnel(Tunnel::new(&url.host, url.port, login.as_ref().map(Secret::expose))?);
         }
         if url.is_tls {
@@ -117,10 +124,14 @@ impl HttpClient {
         Connection::establish(socket, CONNECT_TIMEOUT)
     }
 
-    fn connector(&self) -> Result<Connector, TlsError> {
-        let material = self.files.read()?;
-        let connector = Connector::new(&material, Verification::WithSystemRoots);
-        connector.map_err(|error| self.files.locate(error))
+    fn proxy_for(&self, url: &HttpUrl) -> Option<(&str, u16)> {
+        // A secret for this host must not leave it.
+        if url.is_loopback() { None } else { self.route.proxy_for(&url.host, url.port) }
+    }
+
+    fn connector(&self) -> Result<Connector, CredentialsError> {
+        let authorities = self.secrets.authorities()?;
+        Ok(Connector::new(&authorities.value, Verification::WithSystemRoots)?)
     }
 }
 

@@ -4,8 +4,8 @@ use std::io;
 use std::sync::Arc;
 
 use crate::config::Settings;
-use crate::config::secrets::HttpSecrets;
-use crate::outputs::sasl::{Credentials, NONCE_BYTES};
+use crate::outputs::request::CustomHeader;
+use crate::outputs::sasl::{Credentials, NONCE_BYTES, Secret};
 use crate::outputs::session::ConnectionInfo;
 use crate::outputs::transport::Socket;
 #[cfg(feature = "http")]
@@ -22,7 +22,9 @@ pub(crate) struct Keyring {
     pub connector: Option<Connector>,
     /// The SASL credentials, or `None` if SASL is off.
     pub sasl: Option<Arc<Credentials>>,
-    pub http: HttpSecrets,
+    pub headers: Vec<CustomHeader>,
+    /// The proxy's `user:password`.
+    pub proxy: Option<Secret>,
 }
 
 impl Keyring {
@@ -35,7 +37,7 @@ impl Keyring {
     ) -> io::Result<()> {
         #[cfg(feature = "http")]
         if settings.proxy.route.proxy_for(server.0, server.1).is_some() {
-            let credentials = self.http.proxy.as_ref().map(|pair| pair.expose());
+            let credentials = self.proxy.as_ref().map(|pair| pair.expose());
             socket.tunnel(Tunnel::new(server.0, server.1, credentials)?);
         }
         if let Some(connector) = &self.connector {
@@ -56,6 +58,6 @@ impl Keyring {
         if credentials.is_some() {
             getrandom::fill(&mut nonce).map_err(|_| io::Error::other(NO_RANDOM))?;
         }
-        Ok(ConnectionInfo { now, host, port, credentials, headers: &self.http.headers, nonce })
+        Ok(ConnectionInfo { now, host, port, credentials, headers: &self.headers, nonce })
     }
 }

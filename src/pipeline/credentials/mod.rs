@@ -12,6 +12,9 @@
 //! A `Renewer` runs each source at the times that `schedule` chooses. After a failure, the previous
 //! credentials stay in use, and the statistic `credentials_failure` has the cause.
 //!
+//! A secret that has never been usable fails the `setup` of the sources. Unless an open returns
+//! that error, it is an outage: records wait in the spool while the set-up is repeated.
+//!
 //! Secrets are held in `Secret` and `Material`, which never print their contents.
 
 #[cfg(all(feature = "http", feature = "tls"))]
@@ -26,57 +29,34 @@ pub(crate) mod http;
 mod jwt;
 mod kerberos;
 mod keyring;
-mod late_issuer;
 #[cfg(feature = "http")]
 mod oauth;
+mod reader;
 #[cfg(feature = "http")]
 mod redact;
 mod renewer;
 mod schedule;
+mod setup;
 #[cfg(test)]
 mod tests;
 mod token_command;
 
 use std::sync::Arc;
+use std::time::Duration;
 
-use crate::config::{LoginMechanism, Settings};
+use crate::config::Settings;
 use crate::outputs::sasl::Credentials;
 use crate::outputs::transport::Waker;
 use crate::primitives::ids::Moment;
 pub(crate) use error::CredentialsError;
-use files::FileSource;
 pub(crate) use keyring::Keyring;
-use late_issuer::LateIssuer;
-use renewer::{Renewer, Source};
+use renewer::Renewer;
 use schedule::Schedule;
-use token_command::TokenCommand;
+pub(crate) use setup::allow_late_secrets;
+use setup::{Setup, Sources};
 
-/// Returns the issuer that `settings` name. It runs during the application's start, so it must not
-/// use the network.
-fn issuer(settings: &Settings) -> Result<Option<Box<dyn Source<Credentials>>>, CredentialsError> {
-    #[cfg(feature = "http")]
-    if let Some(url) = settings.sasl.token_endpoint() {
-        return Ok(Some(Box::new(oauth::OauthClient::new(settings, url))));
-    }
-    #[cfg(all(feature = "http", feature = "tls"))]
-    if settings.aws.signs() {
-        return Ok(Some(Box::new(aws::AwsSource::new(settings)?)));
-    }
-    if settings.sasl.login == LoginMechanism::Gssapi {
-        return Ok(Some(Box::new(kerberos::TicketSource::new(&settings.sasl)?)));
-    }
-    if let Some(command) = &settings.sasl.token_command {
-        return Ok(Some(Box::new(TokenCommand::new(command, &settings.sasl))));
-    }
-    Ok(None)
-}
-
-/// Reads the secrets of a client whose pipeline starts later. That start reports a failure.
-pub(crate) fn read_initial_secrets(settings: &Settings) {
-    if let Ok(secrets) = FileSource::new(settings, false).secrets() {
-        settings.initial_secrets.set(secrets);
-    }
-}
+/// How often a failed set-up is repeated. It only reads files, so it needs no backoff.
+const SETUP_INTERVAL: Duration = Duration::from_secs(1);
 
 /// How the credentials have changed since a connection was opened.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -92,6 +72,9 @@ pub(crate) enum Change {
 
 /// Holds the current credentials, and renews them.
 pub(crate) struct CredentialReloader {
+    /// Set until the other sources exist.
+    setup: Option<Box<Renewer<Sources>>>,
+    setup_failures: u64,
     files: Option<Renewer<Option<Keyring>>>,
     issuer: Option<Renewer<Credentials>>,
     keyring: Keyring,
@@ -99,44 +82,68 @@ pub(crate) struct CredentialReloader {
     pub generation: u32,
     /// The generation in which the files last changed.
     files_generation: u32,
+    reload_interval: Duration,
+    is_reload_interval_set: bool,
+    waker: Waker,
 }
 
 impl CredentialReloader {
     /// Reads the credentials from files and the environment. An issuer is not asked here, but in
     /// the background once `CredentialReloader::poll` is called.
     pub(crate) fn start(settings: &Settings, waker: Waker) -> Result<Self, CredentialsError> {
-        let is_open = settings.initial_secrets.get().is_some();
-        let mut issuer = issuer(settings);
-        if issuer.is_err() && is_open {
-            issuer = Ok(Some(Box::new(LateIssuer(settings.clone()))));
-        }
-        let issuer = issuer?;
-
-        let mut files = FileSource::new(settings, issuer.is_some());
-        let keyring = files.read_first(settings)?;
-
-        let tls = &settings.tls;
-        let schedule = || Schedule::new(tls.reload_interval, tls.is_reload_interval_set.0);
-        let files = Some(files).filter(|files| !files.is_empty());
-        Ok(Self {
-            files: files.map(|files| Renewer::new(Box::new(files), schedule(), waker.clone())),
-            issuer: issuer.map(|issuer| Renewer::new(issuer, schedule().due_at_once(), waker)),
-            keyring,
+        let mut reloader = Self {
+            setup: None,
+            setup_failures: 0,
+            files: None,
+            issuer: None,
+            keyring: Keyring::default(),
             generation: 0,
             files_generation: 0,
-        })
+            reload_interval: settings.tls.reload_interval,
+            is_reload_interval_set: settings.tls.is_reload_interval_set.0,
+            waker,
+        };
+
+        match Sources::set_up(settings) {
+            Ok(sources) => reloader.install(sources),
+            Err(failure) if settings.secrets.may_be_late() => reloader.retry(settings, failure),
+            Err(failure) => return Err(failure),
+        }
+
+        // A log call starts any later pipeline, as in a forked child.
+        settings.secrets.allow_late();
+        Ok(reloader)
+    }
+
+    fn install(&mut self, Sources { files, issuer, keyring }: Sources) {
+        let schedule = || Schedule::new(self.reload_interval, self.is_reload_interval_set);
+        if !files.is_empty() {
+            self.files = Some(Renewer::new(Box::new(files), schedule(), self.waker.clone()));
+        }
+        if let Some(issuer) = issuer {
+            self.issuer = Some(Renewer::new(issuer, schedule().due_at_once(), self.waker.clone()));
+        }
+        self.keyring = keyring;
+    }
+
+    fn retry(&mut self, settings: &Settings, failure: CredentialsError) {
+        let source = Box::new(Setup(settings.clone()));
+        let schedule = Schedule::new(SETUP_INTERVAL, true);
+        let mut setup = Renewer::new(source, schedule, self.waker.clone());
+        setup.fail(failure);
+        self.setup = Some(Box::new(setup));
     }
 
     /// Fails if [`CredentialReloader::start`] would.
     #[cfg(feature = "cli")]
     pub(crate) fn check(settings: &Settings) -> Result<(), CredentialsError> {
-        let issuer = issuer(settings)?;
-        FileSource::new(settings, issuer.is_some()).read_first(settings).map(drop)
+        Sources::set_up(settings).map(drop)
     }
 
-    /// Returns the current credentials, or `None` until the issuer has returned its first.
+    /// Returns the current credentials, or `None` until each source has returned its first.
     pub(crate) fn keyring(&self) -> Option<&Keyring> {
-        let is_waiting = self.issuer.is_some() && self.keyring.sasl.is_none();
+        let awaits_issuer = self.issuer.is_some() && self.keyring.sasl.is_none();
+        let is_waiting = self.setup.is_some() || awaits_issuer;
         (!is_waiting).then_some(&self.keyring)
     }
 
@@ -144,6 +151,15 @@ impl CredentialReloader {
     /// credentials have changed.
     pub(crate) fn poll(&mut self, now: Moment) -> bool {
         let before = self.generation;
+
+        if let Some(setup) = &mut self.setup
+            && let Some(sources) = setup.poll(now)
+        {
+            self.setup_failures = setup.failures;
+            self.setup = None;
+            self.install(sources);
+            self.generation += 1;
+        }
 
         if let Some(files) = &mut self.files
             && let Some(Some(mut keyring)) = files.poll(now)
@@ -169,6 +185,10 @@ impl CredentialReloader {
 
     /// Returns when [`CredentialReloader::poll`] must be called next.
     pub(crate) fn poll_timeout(&self) -> Option<Moment> {
+        if let Some(setup) = &self.setup {
+            return setup.poll_timeout();
+        }
+
         let files = self.files.as_ref().and_then(Renewer::poll_timeout);
         let issuer = self.issuer.as_ref().and_then(Renewer::poll_timeout);
         files.into_iter().chain(issuer).min()
@@ -211,12 +231,17 @@ impl CredentialReloader {
 
     /// Returns the number of failed renewals.
     pub(crate) fn failures(&self) -> u64 {
+        let setup = self.setup.as_ref().map_or(self.setup_failures, |setup| setup.failures);
         let files = self.files.as_ref().map_or(0, |files| files.failures);
-        files + self.issuer.as_ref().map_or(0, |issuer| issuer.failures)
+        setup + files + self.issuer.as_ref().map_or(0, |issuer| issuer.failures)
     }
 
     /// Returns why a source is failing at present.
     pub(crate) fn failure(&self) -> Option<&CredentialsError> {
+        if let Some(setup) = &self.setup {
+            return setup.failure.as_ref();
+        }
+
         let issuer = self.issuer.as_ref().and_then(|issuer| issuer.failure.as_ref());
         issuer.or_else(|| self.files.as_ref()?.failure.as_ref())
     }

@@ -10,12 +10,11 @@ use serde_json::Value;
 use zeroize::Zeroizing;
 
 use super::error::CredentialsError;
-use super::files::read_secret;
 use super::http::{FORM, HttpClient, Request, escape, form};
 use super::jwt;
+use super::reader::SecretReader;
 use super::redact::quote;
 use super::renewer::{Fetched, Source};
-use crate::config::secrets::InitialSecrets;
 use crate::config::{HttpUrl, SaslSettings, Settings};
 use crate::outputs::http::Response;
 use crate::outputs::sasl::{Credentials, Secret};
@@ -45,36 +44,24 @@ pub(super) struct OauthClient {
     http: HttpClient,
     url: HttpUrl,
     sasl: SaslSettings,
-    initial_secrets: InitialSecrets,
+    secrets: SecretReader,
     /// The methods to try, in order.
     methods: Vec<Method>,
 }
 
 impl OauthClient {
-    pub(super) fn new(settings: &Settings, url: HttpUrl) -> Self {
+    pub(super) fn new(settings: &Settings, url: HttpUrl) -> Result<Self, CredentialsError> {
+        let http = HttpClient::new(settings)?;
+        let secrets = SecretReader::new(settings);
+        // Like any other missing secret, this fails the set-up.
+        secrets.sasl()?;
+
         let sasl = settings.sasl.clone();
-        let mut http = HttpClient::new(settings);
-        if !url.is_tls && url.is_loopback() {
-            // The unencrypted secret must stay on this host.
-            http = http.without_proxy();
-        }
         let methods = match sasl.assertion_file {
             Some(_) => vec![Method::Assertion, Method::AssertionGrant],
             None => vec![Method::Basic, Method::Post, Method::UnescapedBasic],
         };
-        Self { http, url, sasl, initial_secrets: settings.initial_secrets.clone(), methods }
-    }
-
-    fn log_in_as_at_open(
-        &mut self,
-        unreadable: CredentialsError,
-    ) -> Result<Fetched<Credentials>, CredentialsError> {
-        let initial = self.initial_secrets.get().and_then(|secrets| secrets.sasl.clone());
-        let Some(secret) = initial else { return Err(unreadable) };
-
-        self.log_in(secret.expose()).map_err(|cause| {
-            CredentialsError::Issuer(format!("sasl.token_url {}: {cause}; {unreadable}", self.url))
-        })
+        Ok(Self { http, url, sasl, secrets, methods })
     }
 
     fn log_in(&mut self, secret: &[u8]) -> Result<Fetched<Credentials>, String> {
@@ -176,11 +163,9 @@ impl OauthClient {
 
 impl Source<Credentials> for OauthClient {
     fn fetch(&mut self) -> Result<Fetched<Credentials>, CredentialsError> {
-        let secret = match read_secret(&self.sasl) {
-            Ok(secret) => secret,
-            Err(unreadable) => return self.log_in_as_at_open(unreadable),
-        };
-        self.log_in(secret.as_ref().map_or(&[], Secret::expose)).map_err(|cause| {
+        let secret = self.secrets.sasl()?;
+        self.log_in(secret.value.as_ref().map_or(&[], Secret::expose)).map_err(|cause| {
+            let cause = secret.explain(cause);
             CredentialsError::Issuer(format!("sasl.token_url {}: {cause}", self.url))
         })
     }

@@ -134,7 +134,7 @@ impl<T: Send + 'static> Renewer<T> {
         }
     }
 
-    fn fail(&mut self, failure: CredentialsError) {
+    pub(super) fn fail(&mut self, failure: CredentialsError) {
         self.failures += 1;
         self.failure = Some(failure);
         self.schedule.handle_failed();

@@ -4,7 +4,7 @@
 use std::fs;
 use std::time::Duration;
 
-use super::files::SECRET_BYTES_MAX;
+use super::reader::SECRET_BYTES_MAX;
 use super::*;
 use crate::config::Config;
 use crate::outputs::transport::Poller;

@@ -2,7 +2,7 @@
 
 use super::command;
 use super::error::CredentialsError;
-use super::files::first_line;
+use super::reader::first_line;
 use super::renewer::{Fetched, Source};
 use crate::config::SaslSettings;
 use crate::outputs::sasl::Credentials;

@@ -1,28 +1,70 @@
-//! Removes the value of a redacted field from text into which it was formatted without its name.
+//! Removes known values from a text: those of redacted fields from a message, and credentials from
+//! a server's error.
+//!
+//! All values are found before any is replaced, because one may contain or overlap another.
 
 use std::borrow::Cow;
 use std::ops::Range;
 
+use crate::primitives::backport::floor_char_boundary;
+use crate::primitives::sort;
 use crate::record::redact::REDACTED;
 use crate::record::redact::fields::{Unescaped, closing_quote};
 use crate::record::value::FieldsBuf;
 
 /// Shorter values would match by chance.
 const ECHO_BYTES_MIN: usize = 4;
+/// Alphanumeric parts of a credential of this length are removed too, because a server that quotes
+/// it may escape its punctuation.
+const PART_BYTES_MIN: usize = 6;
 
-/// Replaces each occurrence of the sensitive `value` in `body`. In a JSON object, only string
+/// Replaces each occurrence of the sensitive `values` in `body`. In a JSON object, only string
 /// values change, so that it stays valid.
-pub fn remove_echoes(body: &mut Cow<'_, [u8]>, value: &[u8]) {
-    if value.len() < ECHO_BYTES_MIN {
-        return;
-    }
-    let (Ok(text), Ok(value)) = (str::from_utf8(body), str::from_utf8(value)) else { return };
-    if !text.contains(value) && !text.contains('\\') {
+pub fn remove_echoes<'a>(body: &mut Cow<'_, [u8]>, values: impl IntoIterator<Item = &'a [u8]>) {
+    remove_echoes_if(body, &mut values.into_iter(), |_| true);
+}
+
+/// Like [`remove_echoes`], but `is_wanted` chooses among the pieces of text that would be replaced.
+pub(super) fn remove_echoes_if(
+    body: &mut Cow<'_, [u8]>,
+    values: &mut dyn Iterator<Item = &[u8]>,
+    is_wanted: fn(&[u8]) -> bool,
+) {
+    let Ok(text) = str::from_utf8(body) else { return };
+    let values = values.filter(|value| value.len() >= ECHO_BYTES_MIN);
+    let values = values.filter_map(|value| str::from_utf8(value).ok());
+    // Most messages repeat no value, and then nothing is allocated.
+    let values = Vec::from_iter(values.filter(|value| text.contains(value) || text.contains('\\')));
+    if values.is_empty() {
         return;
     }
 
+    let find = |text: &str| {
+        let mut found = find_union(text, &values);
+        found.retain(|range| is_wanted(&text.as_bytes()[range.clone()]));
+        found
+    };
     let is_json = FieldsBuf::unbounded().push_json_members(body);
-    let found = if is_json { find_in_json(body, value) } else { find(text, value) };
+    let found = if is_json { find_in_json(body, find) } else { find(text) };
+    replace(body, found);
+}
+
+/// Returns a server's `text` without the `credentials` that it may quote.
+pub(crate) fn without_credentials(text: &str, credentials: &[&[u8]]) -> String {
+    let whole = Vec::from_iter(credentials.iter().map(|bytes| String::from_utf8_lossy(bytes)));
+    let mut values: Vec<&str> = Vec::new();
+    for credential in &whole {
+        let parts = credential.split(|it: char| !it.is_ascii_alphanumeric());
+        values.extend(parts.filter(|part| part.len() >= PART_BYTES_MIN));
+        values.push(credential);
+    }
+
+    let mut masked = Cow::from(text.as_bytes());
+    replace(&mut masked, find_union(text, &values));
+    String::from_utf8_lossy(&masked).into_owned()
+}
+
+fn replace(body: &mut Cow<'_, [u8]>, found: Vec<Range<usize>>) {
     if found.is_empty() {
         return;
     }
@@ -38,20 +80,54 @@ pub fn remove_echoes(body: &mut Cow<'_, [u8]>, value: &[u8]) {
     *body = masked.into();
 }
 
-/// Earlier replacements are not searched again, which bounds the growth of the text.
-fn find(text: &str, value: &str) -> Vec<Range<usize>> {
+/// Returns the union of all occurrences of `values`, as ordered ranges that do not overlap.
+fn find_union(text: &str, values: &[&str]) -> Vec<Range<usize>> {
     let mut found = Vec::new();
-    let mut start = 0;
-    for part in text.split(REDACTED) {
-        for (at, _) in part.match_indices(value) {
-            found.push(start + at..start + at + value.len());
+    for value in values.iter().filter(|value| value.len() >= ECHO_BYTES_MIN) {
+        // Earlier replacements are not searched again, which bounds the growth of the text.
+        let mut start = 0;
+        for part in text.split(REDACTED) {
+            let mut from = 0;
+            while let Some(range) = find_next(part, from, value) {
+                found.push(start + range.start..start + range.end);
+                from = range.end;
+            }
+            start += part.len() + REDACTED.len();
         }
-        start += part.len() + REDACTED.len();
+
+        // Merging after each value bounds the number of ranges by the length of the text.
+        merge_overlapping(&mut found);
     }
     found
 }
 
-fn find_in_json(json: &[u8], value: &str) -> Vec<Range<usize>> {
+/// Returns the next occurrence of `value`, with those that overlap it, as `abab` does in `ababab`.
+fn find_next(text: &str, from: usize, value: &str) -> Option<Range<usize>> {
+    let first = from + text[from..].find(value)?;
+    let mut last = first;
+    loop {
+        // Skipping to the last overlapping occurrence keeps the time linear.
+        let reach = floor_char_boundary(text, last + 2 * value.len() - 1);
+        match text[last..reach].rfind(value) {
+            Some(0) | None => return Some(first..last + value.len()),
+            Some(distance) => last += distance,
+        }
+    }
+}
+
+fn merge_overlapping(ranges: &mut Vec<Range<usize>>) {
+    sort::by_key(ranges, |range| range.start);
+    ranges.dedup_by(|next, kept| {
+        let overlaps = next.start < kept.end;
+        if overlaps {
+            kept.end = kept.end.max(next.end);
+        }
+        overlaps
+    });
+}
+
+/// Applies `find` to each decoded string value, and returns its results as offsets into `json`.
+fn find_in_json(json: &[u8], find: impl Fn(&str) -> Vec<Range<usize>>) -> Vec<Range<usize>> {
     let mut found = Vec::new();
     let mut at = 0;
     while let Some(distance) = json[at..].iter().position(|byte| *byte == b'"')
@@ -65,7 +141,7 @@ fn find_in_json(json: &[u8], value: &str) -> Vec<Range<usize>> {
 
         let string = Unescaped::new(json, start..end);
         let decoded = str::from_utf8(&string.bytes).unwrap_or_default();
-        found.extend(find(decoded, value).into_iter().map(|range| string.locate(range)));
+        found.extend(find(decoded).into_iter().map(|range| string.locate(range)));
     }
     found
 }

@@ -26,6 +26,8 @@ use crate::primitives::names::{LINE_NAME, TEMPLATE_NAME, is_reserved};
 use crate::record::RecordView;
 use crate::record::redact::arguments::SecretArguments;
 pub use crate::record::redact::echoes::remove_echoes;
+use crate::record::redact::echoes::remove_echoes_if;
+pub(crate) use crate::record::redact::echoes::without_credentials;
 pub(crate) use crate::record::redact::screen::Screen;
 use crate::record::text::Text;
 use crate::record::utf16::Utf16;
@@ -259,20 +261,21 @@ impl Redactor {
         text: &'a [u8],
         scan: impl Fn(&[u8]) -> Cow<'_, [u8]>,
     ) -> Cow<'a, [u8]> {
-        let is_word = |secret: &&Text| secret.as_bytes().iter().copied().all(fields::is_word);
+        if self.secrets.is_empty() {
+            return scan(text);
+        }
+        let secrets = || self.secrets.iter().map(Text::as_bytes);
         let mut text = Cow::from(text);
 
         // The scan may mask only the first of several words, and the rest would not be recognized.
-        for secret in self.secrets.iter().filter(|secret| !is_word(secret)) {
-            remove_echoes(&mut text, secret.as_bytes());
+        if !secrets().all(is_one_word) {
+            remove_echoes_if(&mut text, &mut secrets(), |echo| !is_one_word(echo));
         }
         if let Cow::Owned(scanned) = scan(&text) {
             text = scanned.into();
         }
         // A single word may also be a name, which the scan had to see.
-        for secret in self.secrets.iter().filter(is_word) {
-            remove_echoes(&mut text, secret.as_bytes());
-        }
+        remove_echoes(&mut text, secrets().filter(|secret| is_one_word(secret)));
         text
     }
 
@@ -347,4 +350,8 @@ fn pair_key(mut members: Fields<'_>) -> Option<&[u8]> {
         (Value::String(key) | Value::Bytes(key), None) => Some(key),
         _ => None,
     }
+}
+
+fn is_one_word(text: &[u8]) -> bool {
+    text.iter().copied().all(fields::is_word)
 }

@@ -108,6 +108,54 @@ fn a_known_value_is_removed_whole() {
     }
 }
 
+fn without_values(values: &[impl AsRef<[u8]>], message: &str) -> String {
+    let mut given = FieldsBuf::default();
+    for value in values {
+        given.push("password", Value::String(value.as_ref()));
+    }
+    let (_, masked) = names().redacted(given.fields(), Fields::default(), message.as_bytes());
+    String::from_utf8(masked).unwrap().replace(REDACTED, "#")
+}
+
+#[test]
+fn overlapping_values_are_removed_whole_in_any_order() {
+    for (one, other, message, expected) in [
+        ("5556", "4000056655665556", "card 4000056655665556, 5556", "card #, #"),
+        ("abcdef", "defghi", "abcdefghi!", "#!"),
+        ("open sesame", "sesame42", "say open sesame42", "say #"),
+        ("a bcd", "password", "password=other a bcd", "#=# #"),
+        ("abab", "none", "ababab", "#"),
+        ("né\"e", "\"e12", r#"{"m":"a n\u00e9\"e12"}"#, r#"{"m":"a #"}"#),
+    ] {
+        assert_eq!(without_values(&[one, other], message), expected);
+        assert_eq!(without_values(&[other, one], message), expected);
+    }
+}
+
+#[test]
+fn overlapping_credentials_are_removed_from_a_servers_text() {
+    let masked = without_credentials("bad ab-cd-ef, 401", &[b"ab-cd", b"cd-ef", b"401"]);
+    assert_eq!(masked, "bad [REDACTED], 401");
+}
+
+proptest! {
+    #[test]
+    fn exactly_the_union_of_all_occurrences_is_removed(
+        values in prop::collection::vec("[aé]{4,5}|[a ]{4,5}", 1..6),
+        message in "([aé]{0,12}[a ]{0,12}){3}",
+    ) {
+        let is_covered = |at: usize| {
+            let starts = (0..=at).flat_map(|start| values.iter().map(move |value| (start, value)));
+            let mut reaching = starts.filter(|(start, value)| start + value.len() > at);
+            reaching.any(|(start, value)| message.as_bytes()[start..].starts_with(value.as_bytes()))
+        };
+        let kept = message.char_indices().filter(|(at, _)| !is_covered(*at));
+        let expected = String::from_iter(kept.map(|(_, character)| character));
+
+        prop_assert_eq!(without_values(&values, &message).replace('#', ""), expected);
+    }
+}
+
 #[test]
 fn secrets_are_redacted_in_pairs_and_in_messages() {
     let json =

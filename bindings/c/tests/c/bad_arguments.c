@@ -299,6 +299,7 @@ static void closed(void) {
 static void shared_clients(void) {
   logdrive_client *first, *second;
   CHECK_CODE(logdrive_open_shared("memory://", NULL, NULL, 0), LOGDRIVE_INVALID_ARGUMENT);
+  CHECK_CODE(logdrive_open_for_sink("memory://", NULL, NULL, 0), LOGDRIVE_INVALID_ARGUMENT);
   CHECK_CODE(logdrive_open_shared("nonsense", &first, error, sizeof error), LOGDRIVE_CONFIGURATION);
   CHECK(first == NULL && strstr(error, "malformed URL") != NULL);
   CHECK_CODE(logdrive_open_shared("memory://", &first, NULL, 0), LOGDRIVE_OK);

@@ -112,7 +112,8 @@ pub const SECTIONS: &[(&str, &[&str])] = &[
     ("Testing an application", &["logdrive_record*", "logdrive_take_records"]),
     ("Versions", &["logdrive_version", "LOGDRIVE_ABI_VERSION", "logdrive_abi_version"]),
     ("Sinks for logging frameworks", &[
-        "logdrive_open_shared", "logdrive_log_at", "logdrive_writes_lines",
+        "logdrive_open_shared", "logdrive_open_for_sink",
+        "logdrive_log_at", "logdrive_writes_lines",
         "logdrive_shows_colour", "logdrive_expect_lines",
         "logdrive_redacts", "logdrive_is_redacted",
         "logdrive_flush_local", "logdrive_flush_before_abort", "logdrive_ignore_leak", "logdrive_defer_exit_flush",

@@ -15,4 +15,9 @@ int main(int, char **arguments) {
     LOG_INFO(log, "{{a}} {order} with {auth} and {pin:>2}", 47, "open, sesame", 7);
     log->flush_log();
   }
+
+  // Quill escapes the first byte, which moves the arguments.
+  quill::Logger *const log = quill::Frontend::create_or_get_logger("plain", sink, quill::PatternFormatterOptions("%(message)"));
+  LOG_INFO(log, "\x01 {pin} of {auth}", "5556", "40005556");
+  log->flush_log();
 }

@@ -21,6 +21,7 @@ pub unsafe extern "system" fn Java_io_logdrive_Native_lease(
     _class: jclass,
     options: jbyteArray,
     stream: jbyteArray,
+    awaits_secrets: jboolean,
     has_formatter: jboolean,
     header: jbyteArray,
     footer: jbyteArray,
@@ -37,8 +38,9 @@ pub unsafe extern "system" fn Java_io_logdrive_Native_lease(
         let margins =
             Margins { header: bytes(header)?, footer: bytes(footer)?, repeats_header: false };
         let formatter = has_formatter.then_some(margins);
+        let start = if awaits_secrets { Start::NowAwaitingSecrets } else { Start::Now };
 
-        take(&bytes(options)?, stream.as_deref(), formatter).map_err(|reason| {
+        take(&bytes(options)?, start, stream.as_deref(), formatter).map_err(|reason| {
             // SAFETY: promised by the caller.
             unsafe { environment.put(error, reason.to_string().as_bytes()) };
             reason.code()
@@ -46,12 +48,17 @@ pub unsafe extern "system" fn Java_io_logdrive_Native_lease(
     })
 }
 
-fn take(options: &[u8], stream: Option<&str>, formatter: Option<Margins>) -> Result<i64, Error> {
+fn take(
+    options: &[u8],
+    start: Start,
+    stream: Option<&str>,
+    formatter: Option<Margins>,
+) -> Result<i64, Error> {
     let mut config = client::config_of(options)?;
     let has_formatter = formatter.is_some();
     config.expect_margins(formatter.unwrap_or_default());
 
-    let lease = Client::lease(&config, Start::Now, stream)?;
+    let lease = Client::lease(&config, start, stream)?;
     if has_formatter {
         AdapterApi::of(lease.client()).formatter().announce();
     }

@@ -10,6 +10,9 @@ use logdrive_bindings::guard;
 use crate::arrays::Environment;
 use crate::handles;
 
+/// The byte that follows each value in a list. UTF-8 does not use it.
+const VALUE_END: u8 = 0xff;
+
 /// Returns whether the client's `redact` option lists `name`. After a failure, it counts as listed.
 ///
 /// # Safety
@@ -30,26 +33,26 @@ pub unsafe extern "system" fn Java_io_logdrive_Native_isRedacted(
     })
 }
 
-/// Returns `text` with each occurrence of a redacted field's `value` masked, or null on failure.
+/// Returns `text` with each occurrence of the redacted `values` masked, or null on failure.
 ///
 /// # Safety
 /// Called by the JVM.
 #[unsafe(no_mangle)]
-pub unsafe extern "system" fn Java_io_logdrive_Native_withoutValue(
+pub unsafe extern "system" fn Java_io_logdrive_Native_withoutValues(
     environment: *mut JNIEnv,
     _class: jclass,
     text: jbyteArray,
-    value: jbyteArray,
+    values: jbyteArray,
 ) -> jbyteArray {
     guard::value(std::ptr::null_mut(), || {
         // SAFETY: promised by the caller.
         let environment = unsafe { Environment::new(environment) };
         // SAFETY: promised by the caller.
-        let arrays = unsafe { [environment.bytes(text), environment.bytes(value)] };
-        let [Ok(text), Ok(value)] = arrays else { return std::ptr::null_mut() };
+        let arrays = unsafe { [environment.bytes(text), environment.bytes(values)] };
+        let [Ok(text), Ok(values)] = arrays else { return std::ptr::null_mut() };
 
         let mut text = Cow::from(text);
-        remove_echoes(&mut text, &value);
+        remove_echoes(&mut text, values.split(|byte| *byte == VALUE_END));
         environment.new_bytes(&text)
     })
 }

@@ -66,7 +66,7 @@ class Masking:
     def __init__(self, target: Logger) -> None:
         self._target = target
         self._containers = 0
-        # The texts of the masked values, by dotted name.
+        # The texts of the masked values, by dotted name and a number, since the items of a list share a name.
         self._secrets: dict[str, object] = {}
 
     def record(self, given: logging.LogRecord) -> logging.LogRecord:
@@ -86,7 +86,7 @@ class Masking:
         """Masks a field, or those nested in it. Returns `value` itself if nothing is listed."""
         if self._target._is_redacted(path):
             if value is not None and not isinstance(value, bool):
-                self._secrets[path] = _formatting.text(value)
+                self._secrets[f"{path}.{len(self._secrets)}"] = _formatting.text(value)
             return REDACTED if type(value) is str else _PLACEHOLDER
 
         is_named_tuple = isinstance(value, tuple) and hasattr(type(value), "_asdict") and hasattr(type(value), "_make")

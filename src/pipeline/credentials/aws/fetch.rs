@@ -5,8 +5,9 @@ use std::time::Duration;
 use serde_json::Value;
 use zeroize::Zeroizing;
 
-use crate::config::{HttpUrl, SecretSource};
+use crate::config::HttpUrl;
 use crate::outputs::aws::signer::Keys;
+use crate::outputs::sasl::Secret;
 use crate::outputs::transport::host::authority;
 use crate::pipeline::credentials::aws::provider::{Provider, WebIdentity, checked_keys};
 use crate::pipeline::credentials::http::{self, HttpClient, Request};
@@ -16,13 +17,20 @@ use crate::primitives::clock;
 
 const ROLES_PATH: &str = "meta-data/iam/security-credentials/";
 
-/// Returns the provider's current key. May block.
-pub(super) fn keys(provider: &Provider, client: &HttpClient) -> Result<Fetched<Keys>, String> {
+/// Returns the provider's current key, in exchange for its `token`. May block.
+pub(super) fn keys(
+    provider: &Provider,
+    token: Option<&Secret>,
+    client: &HttpClient,
+) -> Result<Fetched<Keys>, String> {
+    let token = token.map(Secret::expose);
     let (issuer, url, outcome) = match provider {
         Provider::Fixed(keys) => return Ok(Fetched { value: keys.clone(), lifetime: None }),
-        Provider::WebIdentity(identity) => ("STS", &identity.url, from_sts(client, identity)),
-        Provider::Container { url, token } => {
-            ("the container's endpoint", url, from_container(client, url, token.as_ref()))
+        Provider::WebIdentity(identity) => {
+            ("STS", &identity.url, from_sts(client, identity, token.unwrap_or_default()))
+        }
+        Provider::Container { url, .. } => {
+            ("the container's endpoint", url, from_container(client, url, token))
         }
         Provider::Instance(url) => ("the instance's metadata", url, from_instance(client, url)),
     };
@@ -31,28 +39,29 @@ pub(super) fn keys(provider: &Provider, client: &HttpClient) -> Result<Fetched<K
     outcome.map_err(|cause| format!("no key from {issuer} at {place}: {cause}"))
 }
 
-fn from_sts(client: &HttpClient, identity: &WebIdentity) -> Result<Fetched<Keys>, String> {
-    let token = identity.token.read()?;
+fn from_sts(
+    client: &HttpClient,
+    identity: &WebIdentity,
+    token: &[u8],
+) -> Result<Fetched<Keys>, String> {
     let form = http::form(&[
         ("Action", b"AssumeRoleWithWebIdentity"),
         ("Version", b"2011-06-15"),
         ("RoleArn", identity.role.as_bytes()),
         ("RoleSessionName", identity.session.as_bytes()),
-        ("WebIdentityToken", token.expose()),
+        ("WebIdentityToken", token),
     ]);
     let headers = &[("Content-Type", http::FORM.as_bytes())];
     let request = Request { method: "POST", url: &identity.url, headers, body: form.expose() };
-    let xml = send(client, &request, &[token.expose()])?;
+    let xml = send(client, &request, &[token])?;
     read_keys(|name| element(&xml, name))
 }
 
 fn from_container(
     client: &HttpClient,
     url: &HttpUrl,
-    token: Option<&SecretSource>,
+    token: Option<&[u8]>,
 ) -> Result<Fetched<Keys>, String> {
-    let token = token.map(SecretSource::read).transpose()?;
-    let token = token.as_ref().map(|token| token.expose());
     let header = token.map(|token| ("Authorization", token));
     let request = Request { method: "GET", url, headers: header.as_slice(), body: b"" };
     read_json(&send(client, &request, token.as_slice())?)

@@ -5,10 +5,13 @@ mod provider;
 #[cfg(test)]
 mod tests;
 
-use crate::config::Settings;
+use std::sync::Arc;
+
+use crate::config::secrets::{AcceptedSecrets, Current};
+use crate::config::{SecretSource, Settings};
 use crate::outputs::aws::signer::{Signer, SigningScope};
 use crate::outputs::aws::{host, msk};
-use crate::outputs::sasl::Credentials;
+use crate::outputs::sasl::{Credentials, Secret};
 use crate::pipeline::credentials::aws::provider::{Provider, Variables};
 use crate::pipeline::credentials::error::CredentialsError;
 use crate::pipeline::credentials::http::HttpClient;
@@ -20,10 +23,11 @@ pub(super) struct AwsSource {
     provider: Provider,
     client: HttpClient,
     scope: SigningScope,
+    secrets: Arc<AcceptedSecrets>,
 }
 
 impl AwsSource {
-    /// Reads the environment, but contacts nothing.
+    /// Reads the environment and any token, but contacts nothing.
     pub(super) fn new(settings: &Settings) -> Result<Self, CredentialsError> {
         let variables = &|name: &str| {
             let value = std::env::var(name).ok()?;
@@ -33,19 +37,31 @@ impl AwsSource {
         let scope = scope(settings, variables).map_err(failure)?;
         let provider = Provider::choose(settings, &scope.region, variables).map_err(failure)?;
 
-        let mut client = HttpClient::new(settings);
+        let mut client = HttpClient::new(settings)?;
         if !matches!(provider, Provider::WebIdentity(_)) {
             // A proxy would reach the endpoints of its own host.
             client = client.without_proxy();
         }
-        Ok(Self { provider, client, scope })
+
+        let source = Self { provider, client, scope, secrets: settings.secrets.clone() };
+        // The process may drop root before its first request.
+        let _reported_by_fetch = source.token();
+        Ok(source)
+    }
+
+    fn token(&self) -> Result<Current<Option<Secret>, String>, String> {
+        let read = self.provider.token().map(SecretSource::read).transpose();
+        self.secrets.aws_token.update(read)
     }
 }
 
 impl Source<Credentials> for AwsSource {
     fn fetch(&mut self) -> Result<Fetched<Credentials>, CredentialsError> {
+        let token = self.token().map_err(failure)?;
+        let fetched = fetch::keys(&self.provider, token.value.as_ref(), &self.client);
         let Fetched { value: keys, lifetime } =
-            fetch::keys(&self.provider, &self.client).map_err(failure)?;
+            fetched.map_err(|cause| failure(token.explain(cause)))?;
+
         let signer = Signer { keys, scope: self.scope.clone(), clock: clock::wall_ms };
         Ok(Fetched { value: Credentials::Aws(signer), lifetime })
     }

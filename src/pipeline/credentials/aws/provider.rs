@@ -73,6 +73,15 @@ impl Provider {
         let in_file = variables("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE").map(file);
         Ok(Self::Container { url, token: in_file.or(in_variable) })
     }
+
+    /// Returns where the token is that the provider exchanges for a key.
+    pub(super) fn token(&self) -> Option<&SecretSource> {
+        match self {
+            Self::WebIdentity(identity) => Some(&identity.token),
+            Self::Container { token, .. } => token.as_ref(),
+            Self::Fixed(_) | Self::Instance(_) => None,
+        }
+    }
 }
 
 /// Returns the region in which this process runs.

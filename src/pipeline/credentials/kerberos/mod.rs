@@ -32,7 +32,7 @@ impl TicketSource {
         let library = Library::load().map_err(failure)?;
         let keytab = match &sasl.kerberos_keytab {
             Some(path) => {
-                // Like any other missing secret, this fails the start.
+                // Like any other missing secret, this fails the set-up.
                 private_file::read(path)?;
                 Some(path.clone().into_os_string())
             }

@@ -174,7 +174,10 @@ impl Check<'_> {
         }
 
         let has_answered = failure.is_some_and(|it| it.to_string().contains(": HTTP "));
-        if !has_answered && let Some(url) = sasl.token_endpoint() {
+        if !has_answered
+            && let Some(url) = sasl.token_endpoint()
+            && !url.is_loopback()
+        {
             self.suggest_proxy(findings, &url.host, url.port);
         }
     }

@@ -49,12 +49,28 @@ public final class Lease {
    */
   public static Lease take(
       Map<String, String> options, String stream, boolean hasFormatter, byte[] header, byte[] footer, Consumer<String> warnings) {
+    return take(options, stream, false, hasFormatter, header, footer, warnings);
+  }
+
+  /**
+   * Like {@link #take(Map, String, boolean, byte[], byte[], Consumer)}. With {@code awaitsSecrets}, a
+   * certificate or secret that cannot be read is no error: records wait in the spool until it appears.
+   */
+  public static Lease take(
+      Map<String, String> options,
+      String stream,
+      boolean awaitsSecrets,
+      boolean hasFormatter,
+      byte[] header,
+      byte[] footer,
+      Consumer<String> warnings) {
     if (NativeLibrary.failure() != null) {
       return new Lease(0, new Holders(Logdrive.fromEnvironment(options)), stream, warnings);
     }
 
     byte[] name = stream == null ? null : stream.getBytes(StandardCharsets.UTF_8);
-    long handle = Logdrive.handleOf(options, (words, error) -> Native.lease(words, name, hasFormatter, header, footer, error));
+    long handle =
+        Logdrive.handleOf(options, (words, error) -> Native.lease(words, name, awaitsSecrets, hasFormatter, header, footer, error));
     try {
       return new Lease(handle, holdersOf(Native.leasedClient(handle)), stream, warnings);
     } catch (RuntimeException closedMeanwhile) {

@@ -39,7 +39,8 @@ final class Native {
   static native long open(byte[] options, byte[] error);
 
   /** Like {@link #open}, but shares a client, and returns a lease's handle. The stream may be null. */
-  static native long lease(byte[] options, byte[] stream, boolean hasFormatter, byte[] header, byte[] footer, byte[] error);
+  static native long lease(
+      byte[] options, byte[] stream, boolean awaitsSecrets, boolean hasFormatter, byte[] header, byte[] footer, byte[] error);
 
   /** Writes a formatter's header, now and in each new file. Null, or the reason for a failure in UTF-8. */
   static native byte[] beginLines(long client, byte[] header, byte[] footer, boolean repeatsHeader);
@@ -67,8 +68,8 @@ final class Native {
   /** Whether the option {@code redact} lists the name. True if the client is unknown. */
   static native boolean isRedacted(long client, byte[] name);
 
-  /** The text with each occurrence of the value masked, or null after a failure. All are UTF-8. */
-  static native byte[] withoutValue(byte[] text, byte[] value);
+  /** The text with each occurrence of the values masked, or null after a failure. All are UTF-8, and 0xff ends a value. */
+  static native byte[] withoutValues(byte[] text, byte[] values);
 
   static native int setLevel(long client, int severity);
 

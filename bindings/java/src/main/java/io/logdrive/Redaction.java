@@ -1,6 +1,9 @@
 package io.logdrive;
 
+import java.io.ByteArrayOutputStream;
 import java.nio.charset.StandardCharsets;
+import java.util.Collection;
+import java.util.Collections;
 import java.util.Map;
 import java.util.concurrent.ConcurrentHashMap;
 
@@ -11,6 +14,7 @@ public final class Redaction {
 
   private static final int CACHED_NAMES_MAX = 1024;
   private static final int CACHED_NAME_CHARS_MAX = 256;
+  private static final int VALUE_END = 0xff;
 
   private final long client;
   /** Null if the native library is loaded. */
@@ -39,11 +43,23 @@ public final class Redaction {
 
   /** Masks the value of a listed field wherever a text in UTF-8 repeats it. That needs the native library. */
   public byte[] without(String value, byte[] text) {
+    return withoutAll(Collections.singleton(value), text);
+  }
+
+  /** Like {@link #without}, for several values, which may contain or overlap each other. */
+  public byte[] withoutAll(Collection<String> values, byte[] text) {
     if (fallback != null) {
       return text;
     }
 
-    byte[] masked = Native.withoutValue(text, value.getBytes(StandardCharsets.UTF_8));
+    ByteArrayOutputStream list = new ByteArrayOutputStream();
+    for (String value : values) {
+      byte[] bytes = value.getBytes(StandardCharsets.UTF_8);
+      list.write(bytes, 0, bytes.length);
+      list.write(VALUE_END);
+    }
+
+    byte[] masked = Native.withoutValues(text, list.toByteArray());
     if (masked == null) {
       throw new IllegalStateException("the native library could not redact a line");
     }

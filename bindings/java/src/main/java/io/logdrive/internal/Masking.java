@@ -7,7 +7,6 @@ import java.nio.charset.StandardCharsets;
 import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.Collection;
-import java.util.Comparator;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
@@ -94,11 +93,7 @@ public final class Masking {
 
     boolean isUtf8 = charset == null || charset.equals(StandardCharsets.UTF_8);
     byte[] text = isUtf8 ? output : new String(output, charset).getBytes(StandardCharsets.UTF_8);
-    // One value may be a part of another.
-    secrets.sort(Comparator.comparingInt(String::length).reversed());
-    for (String secret : secrets) {
-      text = redaction.without(secret, text);
-    }
+    text = redaction.withoutAll(secrets, text);
     return isUtf8 ? text : new String(text, StandardCharsets.UTF_8).getBytes(charset);
   }
 

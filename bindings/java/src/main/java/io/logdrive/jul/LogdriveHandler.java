@@ -118,7 +118,7 @@ public final class LogdriveHandler extends Handler {
     this.url = url;
     this.options = new HashMap<>(options);
     this.stream = stream;
-    open();
+    attach(AppenderCore.open(url, this.options, stream, this::warn));
   }
 
   /** Sets the destination URL. Defaults to {@code LOGDRIVE_URL}. */
@@ -180,7 +180,7 @@ public final class LogdriveHandler extends Handler {
       if (isPending) {
         isPending = false;
         try {
-          open();
+          attach(AppenderCore.open(url, options, stream, getFormatter() != null, this::warn));
         } catch (RuntimeException refused) {
           reportRefusal(refused);
         }
@@ -193,8 +193,8 @@ public final class LogdriveHandler extends Handler {
     reportError("the handler logs nothing: " + refused.getMessage(), refused, ErrorManager.OPEN_FAILURE);
   }
 
-  private void open() {
-    core = AppenderCore.open(url, options, stream, getFormatter() != null, this::warn);
+  private void attach(AppenderCore opened) {
+    core = opened;
     core.control(new JulLevels(this));
     core.client().failure().ifPresent(reason -> reportError(reason, null, ErrorManager.OPEN_FAILURE));
   }

@@ -121,6 +121,8 @@ public class RedactedFieldsTest {
     Marker audit = new BasicMarkerFactory().getMarker("AUDIT");
     audit.add(Markers.appendRaw("order", "[1]").and(Markers.defer(() -> Markers.append("auth", value))));
     log.info(audit, "marked " + value);
+    String overlapping = value.equals(MASK) ? MASK : "sesame seeds";
+    log.atInfo().addKeyValue("auth", value).addKeyValue("pin", overlapping).log(value.replace("sesame", overlapping));
 
     context.getMDCAdapter().put("auth", value);
     for (int order = 0; order < REPEATS; order++) {
