@@ -83,8 +83,10 @@ pub unsafe extern "C" fn logdrive_open_shared(
     error: *mut c_char,
     error_size: usize,
 ) -> i32 {
-    // SAFETY: promised by the caller.
-    unsafe { share(url, Start::Now, client, TextBuffer::new(error, error_size)) }
+    guard::blocking(|| {
+        // SAFETY: promised by the caller.
+        unsafe { TextBuffer::new(error, error_size).report(share(url, Start::Now, client)) }
+    })
 }
 
 /// Like logdrive_open_shared, for a sink whose program runs on after an error. It succeeds even if
@@ -100,8 +102,12 @@ pub unsafe extern "C" fn logdrive_open_for_sink(
     error: *mut c_char,
     error_size: usize,
 ) -> i32 {
-    // SAFETY: promised by the caller.
-    unsafe { share(url, Start::NowAwaitingSecrets, client, TextBuffer::new(error, error_size)) }
+    guard::blocking(|| {
+        // SAFETY: promised by the caller.
+        unsafe {
+            TextBuffer::new(error, error_size).report(share(url, Start::NowAwaitingSecrets, client))
+        }
+    })
 }
 
 /// # Safety
@@ -110,20 +116,15 @@ unsafe fn share(
     url: *const c_char,
     start: Start,
     client: *mut *mut ClientHandle,
-    report: TextBuffer,
-) -> i32 {
-    guard::blocking(|| {
-        report.report((|| {
-            // SAFETY: promised by the caller.
-            let url = unsafe {
-                arguments::store(client, std::ptr::null_mut())?;
-                if url.is_null() { None } else { Some(arguments::c_text(url, "url")?) }
-            };
-            let handle = open_shared(url, start)?;
-            // SAFETY: promised by the caller.
-            unsafe { arguments::store(client, handle) }.map_err(Error::from)
-        })())
-    })
+) -> Result<(), Error> {
+    // SAFETY: promised by the caller.
+    let url = unsafe {
+        arguments::store(client, std::ptr::null_mut())?;
+        if url.is_null() { None } else { Some(arguments::c_text(url, "url")?) }
+    };
+    let handle = open_shared(url, start)?;
+    // SAFETY: promised by the caller.
+    unsafe { arguments::store(client, handle) }.map_err(Error::from)
 }
 
 fn open_shared(url: Option<&str>, start: Start) -> Result<*mut ClientHandle, Error> {
