@@ -29,7 +29,7 @@ fn tls_receiver(env: &TestEnv, authority: &Authority) -> ReceiverProcess {
 #[test]
 fn records_wait_for_a_late_secret_unless_the_open_returns_the_error() {
     let env = TestEnv::new();
-    let server = Endpoint::start(|_| (200, TOKEN.to_owned()));
+    let issuer = Endpoint::start(|_| (200, TOKEN.to_owned()));
     let file = path_string(&env.file("late"));
     let password = format!("sasl.username=shop&sasl.password_file={file}");
 
@@ -38,11 +38,13 @@ fn records_wait_for_a_late_secret_unless_the_open_returns_the_error() {
         format!("name=b&sasl.mechanism=oauthbearer&sasl.token_file={file}"),
         format!(
             "name=c&sasl.mechanism=oauthbearer&sasl.token_url=http://{}&{password}",
-            server.address
+            issuer.address
         ),
         format!("name=d&http.headers=api-key:${{file:{file}}}"),
     ]
     .map(|options| {
+        // tiny_http can leave a connection unserved if more than four arrive at once.
+        let server = Endpoint::start(|_| (200, String::new()));
         let options = format!("sasl.insecure_cleartext=true&{options}");
         let url = env.url_with_scheme("http", &[server.address], &options);
         let error = Client::open(&url).map(drop).unwrap_err().to_string();
@@ -51,12 +53,12 @@ fn records_wait_for_a_late_secret_unless_the_open_returns_the_error() {
         let client = open_lazily(&url);
         client.log(Severity::Info, "early").unwrap();
         await_problem(&client, &file);
-        client
+        assert_eq!(server.requests(), [""; 0]);
+        (client, server)
     });
-    assert_eq!(server.requests(), [""; 0]);
 
     certificates::write(file.as_ref(), "secret");
-    for client in clients {
+    for (client, _server) in clients {
         let sender = client.close(TIMEOUT).unwrap().sender;
         assert_eq!((sender.delivered, &*sender.credentials_failure), (1, ""));
         assert!(sender.credentials_failures > 0);
