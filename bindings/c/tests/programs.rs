@@ -314,7 +314,8 @@ fn a_warning_reaches_a_redirected_standard_error_but_not_a_reused_descriptor() {
     let mut receiver = Receiver::start();
     receiver.kill();
     let program = support::compile("c/reused_stderr.c", &[], receiver.path());
-    for way in ["file", "journal", "socket", "reload", "log", "early_file", "early_log"] {
+    let reused = ["file", "journal", "private_file", "socket", "reload", "early_file"];
+    for way in reused.into_iter().chain(["log", "reopened_log", "early_log"]) {
         let dir = tempfile::tempdir().unwrap();
         let url = format!("{}&name={way}", receiver.url());
         let bytes = support::succeed(Command::new(&program).arg(url).arg(dir.path()).arg(way));

@@ -77,17 +77,17 @@ pub fn write_within(text: &str, timeout: Duration) -> io::Result<()> {
     stream::write_when_ready(libc::STDERR_FILENO, text.as_bytes(), timeout, write)
 }
 
-/// Returns whether descriptor 2 looks as if the application had redirected it to a log.
+/// Returns whether descriptor 2 looks as if the application had redirected it to a log, as with
+/// `dup2` or `freopen`.
 fn is_redirected() -> bool {
-    !stream::was_opened_in_place(libc::STDERR_FILENO) && !is_input_reused() && looks_like_log()
+    let is_write_only = stream::access_mode(libc::STDERR_FILENO) == libc::O_WRONLY;
+    let is_reused = stream::was_opened_in_place(libc::STDERR_FILENO) || is_input_reused();
+    !is_reused && (is_write_only || looks_like_log())
 }
 
-/// Like [`is_redirected`], for what programs do at their start: they call `freopen` with mode "w",
-/// or mark their streams as close-on-exec.
+/// Like [`is_redirected`], but some programs mark their streams as close-on-exec at their start.
 fn is_redirected_at_open() -> bool {
-    let is_write_only = stream::access_mode(libc::STDERR_FILENO) == libc::O_WRONLY;
-    let is_reopened = is_write_only && !stream::was_opened_in_place(libc::STDERR_FILENO);
-    !is_input_reused() && (is_reopened || looks_like_log())
+    is_redirected() || !is_input_reused() && looks_like_log()
 }
 
 fn looks_like_log() -> bool {

@@ -1,4 +1,5 @@
-/* Usage: reused_stderr URL DIRECTORY file|journal|socket|reload|log|early_file|early_log
+/* Usage: reused_stderr URL DIRECTORY WAY
+ * WAY is file, journal, private_file, socket, reload, log, reopened_log, early_file or early_log.
  * Replaces descriptor 2 with DIRECTORY/third or a socket, and has a warning issued. Prints how many
  * bytes have arrived there. */
 #include <fcntl.h>
@@ -31,6 +32,11 @@ int main(int count, char **arguments) {
 
   if (strcmp(way, "log") == 0) {
     CHECK(dup2(open("third", O_WRONLY | O_CREAT | O_APPEND, 0600), 2) == 2);
+  } else if (strcmp(way, "reopened_log") == 0) {
+    CHECK(freopen("third", "w", stderr) != NULL);
+  } else if (strcmp(way, "private_file") == 0) {
+    close(2);
+    CHECK(open("third", O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0600) == 2);
   } else if (strcmp(way, "socket") == 0) {
     close(2);
     CHECK(socketpair(AF_UNIX, SOCK_STREAM, 0, ends) == 0 && ends[0] == 2);
