@@ -42,8 +42,8 @@ const EXPORTER_SUFFIXES: [&str; 8] = [
 pub(super) enum Inference {
     /// They name no endpoint.
     None,
-    /// They name an endpoint, but turn off the export of logs.
-    Disabled,
+    /// They name an endpoint, but this variable and value turn off the export of logs.
+    Disabled(&'static str, &'static str),
     Endpoint,
 }
 
@@ -95,14 +95,12 @@ impl Otel {
             return Inference::None;
         }
 
-        let has_value = |variable, value: &str| {
-            self.get(variable).is_some_and(|given| given.eq_ignore_ascii_case(value))
-        };
-        if has_value("OTEL_SDK_DISABLED", "true") || has_value("OTEL_LOGS_EXPORTER", "none") {
-            Inference::Disabled
-        } else {
-            Inference::Endpoint
+        for (variable, value) in [("OTEL_SDK_DISABLED", "true"), ("OTEL_LOGS_EXPORTER", "none")] {
+            if self.get(variable).is_some_and(|given| given.eq_ignore_ascii_case(value)) {
+                return Inference::Disabled(variable, value);
+            }
         }
+        Inference::Endpoint
     }
 
     /// Returns the endpoint that the `OTEL_EXPORTER_OTLP_*` variables set, for a client whose URL
@@ -264,7 +262,16 @@ fn ignore(config: &mut Config, what: &str, cause: &str) {
 pub(super) fn unusable_endpoint(error: &ConfigError) -> String {
     format!(
         "writing to standard error, because OpenTelemetry's endpoint cannot be used: {error}; \
-         correct that, or set OTEL_LOGS_EXPORTER=none"
+         correct that, or set the URL stderr://"
+    )
+}
+
+/// Returns the warning for an inferred endpoint that a variable turns off. The variable may be
+/// meant only for the exporter that logdrive has replaced.
+pub(super) fn disabled_endpoint(variable: &str, value: &str) -> String {
+    format!(
+        "writing to standard error, because {variable}={value} turns off OpenTelemetry's endpoint; \
+         set the URL otlp:// to send there anyway, or stderr:// to end this warning"
     )
 }
 

@@ -160,19 +160,16 @@ fn otel_variables_supply_the_destination() {
 #[test]
 fn an_inferred_endpoint_that_is_off_or_unusable_leaves_standard_error() {
     for (variable, warning) in [
-        (("OTEL_LOGS_EXPORTER", "none"), None),
-        (("OTEL_SDK_DISABLED", "True"), None),
-        (("OTEL_EXPORTER_OTLP_PROTOCOL", "grpc"), Some("http/protobuf")),
-        (("OTEL_EXPORTER_OTLP_LOGS_ENDPOINT", "?"), Some("LOGS_ENDPOINT")),
-        ((HEADERS, "a=%"), Some(HEADERS)),
+        (("OTEL_LOGS_EXPORTER", "none"), "OTEL_LOGS_EXPORTER=none"),
+        (("OTEL_SDK_DISABLED", "True"), "OTEL_SDK_DISABLED=true"),
+        (("OTEL_EXPORTER_OTLP_PROTOCOL", "grpc"), "http/protobuf"),
+        (("OTEL_EXPORTER_OTLP_LOGS_ENDPOINT", "?"), "LOGS_ENDPOINT"),
+        ((HEADERS, "a=%"), HEADERS),
     ] {
         let for_servers = ("LOGDRIVE_HTTP_HEADERS", "Key:own");
         let found = settings("", &[(ENDPOINT, "https://h"), for_servers, variable]).unwrap();
         assert_eq!(found.local.place.unwrap().to_string(), "stderr", "{variable:?}");
-        match warning {
-            Some(cause) => assert!(found.client.config_warnings[0].contains(cause)),
-            None => assert_eq!(found.client.config_warnings, [""; 0]),
-        }
+        assert!(found.client.config_warnings[0].contains(warning), "{variable:?}");
     }
 
     let disabled = [(ENDPOINT, "https://h"), ("OTEL_LOGS_EXPORTER", "none")];
