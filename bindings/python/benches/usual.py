@@ -27,8 +27,6 @@ elif "StreamHandler" in setup:
 else:
     start = time.process_time()
     import logdrive
-    if "Handler" in setup:
-        logdrive.Handler
     if "import" in setup:
         sys.exit(print(time.process_time() - start))
     options = "".join("&" + word for word in setup if "=" in word)
@@ -78,7 +76,7 @@ def main() -> int:
     parser.add_argument("--rounds", type=int, default=7)
     parser.add_argument("--check", action="store_true")
     arguments = parser.parse_args()
-    setups = ["FileHandler", "StreamHandler", *(setup for _, setup, _ in ROWS), "import", "import Handler"]
+    setups = ["FileHandler", "StreamHandler", *(setup for _, setup, _ in ROWS), "import"]
     rounds = [{setup: seconds(setup) for setup in setups} for _ in range(arguments.rounds)]
 
     def median(setup: str) -> float:
@@ -92,7 +90,6 @@ def main() -> int:
         times = f"{median(setup) * 1e6:.2f} / {median(peer) * 1e6:.2f} µs = {ratio:.2f}"
         print(f"| Python, {name} / `{peer}` | {times} | <= {limit:g} | {'kept' if ratio <= limit else 'MISSED'} |")
     print(f"| Python, `import logdrive` after `logging` | {median('import') * 1e3:.1f} ms | - | - |")
-    print(f"| Python, the same with `logdrive.Handler` | {median('import Handler') * 1e3:.1f} ms | - | - |")
     return int(arguments.check and not is_kept)
 
 

@@ -49,8 +49,14 @@ fn write_locked(handler: &Bound<'_, PyAny>, text: &Bound<'_, PyAny>) -> PyResult
 #[inline]
 fn write(handler: &Bound<'_, PyAny>, text: &Bound<'_, PyAny>) -> PyResult<()> {
     let py = handler.py();
-    let stream = handler.getattr(intern!(py, "_stream"))?;
-    let written = stream.call_method1(intern!(py, "write"), (text,)).and_then(|_| flush(&stream));
+    let write_to_pipe = handler.getattr(intern!(py, "_write_to_pipe"))?;
+    let written = if write_to_pipe.is_none() {
+        let stream = handler.getattr(intern!(py, "_stream"))?;
+        stream.call_method1(intern!(py, "write"), (text,)).and_then(|_| flush(&stream))
+    } else {
+        write_to_pipe.call1((text,)).map(drop)
+    };
+
     match written {
         Err(error) if error.is_instance_of::<PyRuntimeError>(py) => {
             handler.call_method1(intern!(py, "_print_past_buffer"), (text, error)).map(drop)

@@ -8,6 +8,7 @@ import json
 import logging
 import os
 import re
+import select
 import subprocess
 import sys
 from textwrap import dedent
@@ -153,6 +154,57 @@ def test_greenlets_and_forked_children_write_their_own_lines(programs):
     assert programs.run(source, flags=("-W", "ignore::DeprecationWarning")).split() == [*["greenlet"] * 3, "child", "parent"]
 
 
+NON_BLOCKING = "os.set_blocking(1, False)"
+
+
+@pytest.mark.parametrize("unbuffered", ["", "1"])
+@pytest.mark.parametrize(
+    ("before", "after"),
+    [
+        (NON_BLOCKING, ""),
+        ("", NON_BLOCKING),
+        ("sys.stdout = open(1, 'w', closefd=False)", NON_BLOCKING),
+        (f"{NON_BLOCKING}; sys.stdout = codecs.getwriter('utf-8')(sys.stdout.buffer)", ""),
+    ],
+)
+def test_a_full_non_blocking_pipe_makes_the_call_wait(before, after, unbuffered):
+    # The first line exceeds the pipe, which is not read until it is full.
+    sizes = [200_000, *[500] * 300]
+    rest = f"{after}\nfor size in {sizes}: log.info('x' * size)"
+    source = f"import codecs, os, sys\n{before}\n{program('basicConfig', rest)}"
+    reading, writing = os.pipe()
+
+    job = subprocess.Popen([sys.executable, "-c", source], stdout=writing, env=os.environ | {"PYTHONUNBUFFERED": unbuffered})
+    with job, open(reading) as output:
+        wait_until(lambda: not select.select([], [writing], [], 0)[1], "the pipe is full")
+        os.close(writing)
+        assert [len(line) - 1 for line in output] == sizes
+    assert job.returncode == 0
+
+
+@pytest.mark.parametrize("is_blocking", [True, False])
+@pytest.mark.parametrize("options", [{"newline": "\r\n"}, {"encoding": "utf-8-sig"}, {"encoding": "latin-1", "errors": "replace"}])
+def test_a_pipe_gets_the_bytes_of_its_stream(options, is_blocking):
+    def written_by(handler_class):
+        reading, writing = os.pipe()
+        os.set_blocking(writing, is_blocking)
+        with open(writing, "w", **options) as stream, contextlib.closing(handler_class(stream)) as handler:
+            for message in ("café", "5 €"):
+                handler.handle(logging.makeLogRecord({"name": "shop", "levelno": logging.INFO, "msg": message}))
+        with open(reading, "rb") as output:
+            return output.read()
+
+    assert written_by(logdrive.Handler) == written_by(logging.StreamHandler)
+
+
+def test_a_patched_write_gets_the_line(programs):
+    rest = """
+        sys.stdout.write = lambda text: os.write(1, text.upper().encode())
+        log.info("hello")
+    """
+    assert programs.run(program("basicConfig", rest)) == "HELLO\n"
+
+
 def test_the_console_needs_no_free_descriptor(programs):
     rest = """
         import resource
@@ -243,6 +295,22 @@ def test_an_endpoint_that_is_off_or_unusable_leaves_the_console(programs, down, 
     _, console = job.communicate(timeout=PATIENCE_SECONDS)
     assert job.returncode == 0 and re.search("^hello$", console, re.MULTILINE)
     assert ("endpoint cannot be used" in console) is warns
+    assert console.count(f"{variable}={value} turns off") == (0 if warns else 1)
+
+
+@pytest.mark.parametrize("direct_writes", [True, False])
+@pytest.mark.parametrize(("exporter", "line"), [("otlp", r"\S+ WARN .*order.* id=7.*\n"), ("none", "order\n")])
+def test_an_added_file_has_the_standard_line_only_beside_the_console(programs, down, tmp_path, exporter, line, direct_writes):
+    source = f"""
+        import logging, sys, logdrive
+        handler = logdrive.Handler(destination_file=sys.argv[1], direct_writes={direct_writes}, close_deadline="100ms")
+        logging.root.addHandler(handler)
+        logging.warning("order", extra=dict(id=7))
+    """
+    variables = {"OTEL_EXPORTER_OTLP_ENDPOINT": down.replace("receivers", "http"), "OTEL_LOGS_EXPORTER": exporter}
+    job = programs.start(source, f"file://{tmp_path}/app.log", env=os.environ | variables, stderr=subprocess.PIPE)
+    job.communicate(timeout=PATIENCE_SECONDS)
+    assert re.fullmatch(line, (tmp_path / "app.log").read_text())
 
 
 def test_a_warning_names_exhausted_descriptors(programs, tmp_path):

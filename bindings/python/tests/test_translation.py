@@ -365,6 +365,24 @@ def test_the_import_loads_no_large_module(programs: Programs) -> None:
         print(*set(sys.modules) - before)
     """
     loaded = programs.run(source).split()
-    assert not {"logdrive._handler", "logdrive._levels", "logdrive._accelerate"} & set(loaded)
     others = {name for name in loaded if not name.startswith(("logdrive", "_"))}
-    assert others <= {"atexit", "contextlib", "contextvars", "gc"}
+    assert others <= {"atexit", "contextlib", "contextvars", "gc", "select"}
+
+
+@pytest.mark.parametrize(
+    "set_up",
+    [
+        "logging.root.addHandler(logdrive.Handler(sys.stdout))",
+        "logdrive.basicConfig(format='%(message)s', stream=sys.stdout)",
+        "logdrive.basicConfig('stdout://?format=json&recorder=debug&redact=card')",
+    ],
+)
+def test_a_handler_needs_no_later_import(programs: Programs, set_up: str) -> None:
+    source = f"""
+        import logging, sys, logdrive
+        # As after chroot, no module can be found.
+        sys.meta_path.clear()
+        {set_up}
+        logging.error("order %d", 7, extra=dict(card=1234))
+    """
+    assert "order 7" in programs.run(source)

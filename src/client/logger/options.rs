@@ -27,6 +27,8 @@ pub struct RecordOptions {
     pub shows_colour: bool,
     /// Whether the binding writes the lines of the console.
     pub has_lent_console: bool,
+    /// Whether the main destination is standard output or standard error.
+    pub is_console: bool,
     /// Whether the URL is `memory://`, which replaces every destination.
     pub is_in_memory: bool,
     /// Whether a call that yields no record may be reported (the option `warnings`).
@@ -47,6 +49,7 @@ impl RecordOptions {
             shows_location: settings.has_layout(Layout::shows_location),
             shows_thread: settings.has_layout(Layout::shows_thread),
             has_lent_console: settings.has_lent_console(),
+            is_console: settings.local.stream.is_some(),
             is_in_memory: settings.client.is_in_memory,
             warns: settings.client.warnings,
             writes_lines: settings.all_destinations().any(Settings::writes_adapter_lines),

@@ -9,7 +9,14 @@ Use `logdrive.Handler` with the `logging` module, `logdrive.structlog` with stru
 `logdrive.loguru` with loguru.
 """
 
-from logdrive import _backend  # noqa: F401 (must precede every import of _native)
+# A program may call `chroot` next, so all that clients and handlers need is imported here.
+from logdrive import (
+    _backend,  # noqa: F401 (must precede every import of _native)
+    _requests,  # noqa: F401 (for the native module)
+    _translation,  # noqa: F401 (for the native module)
+)
+from logdrive._accelerate import accelerate, why_not_accelerated
+from logdrive._basic_config import basicConfig
 from logdrive._client import Client
 from logdrive._errors import (
     ConfigurationError,
@@ -19,6 +26,7 @@ from logdrive._errors import (
     TooManyStreamsError,
     UnavailableError,
 )
+from logdrive._handler import Handler
 from logdrive._native import VERSION as __version__
 from logdrive._native import Logger
 from logdrive._types import DeliveryWarning
@@ -26,9 +34,6 @@ from logdrive._types import DeliveryWarning
 # `typing` takes longer to import than all of logdrive.
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from logdrive._accelerate import accelerate, why_not_accelerated
-    from logdrive._basic_config import basicConfig
-    from logdrive._handler import Handler
     from logdrive._logged_record import LoggedRecord
     from logdrive._middleware import ASGIMiddleware, WSGIMiddleware, request_id
 
@@ -57,13 +62,7 @@ __all__ = [
 def __getattr__(name: str) -> object:
     """Imports a module when one of its names is first used. Bundlers find only import statements."""
     module: object
-    if name == "Handler":
-        import logdrive._handler as module
-    elif name == "basicConfig":
-        import logdrive._basic_config as module
-    elif name in ("accelerate", "why_not_accelerated"):
-        import logdrive._accelerate as module
-    elif name == "LoggedRecord":
+    if name == "LoggedRecord":
         import logdrive._logged_record as module
     elif name in ("ASGIMiddleware", "WSGIMiddleware", "request_id"):
         import logdrive._middleware as module

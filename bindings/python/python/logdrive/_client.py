@@ -61,7 +61,6 @@ class Client(_native.Client):
         options.pop("_before_opening", None)
         client._opened_with = (url, {**options, "fail_fast": True} if fail_fast else options)
         client._on_warning = on_warning
-        _import_helpers(client)
         _exit.watch(client)
         return client
 
@@ -141,14 +140,6 @@ class SharedClient(Client):
         client = SharedClient(url, on_warning=self._on_warning, _before_opening=before_opening, **options)
         client.set_level(self._level_name())
         return client
-
-
-def _import_helpers(client: Client) -> None:
-    """Loads what the native module needs for this client's records, since a log call may be unable to import."""
-    if client._sends_types:
-        from logdrive import _trace  # noqa: F401
-    if client._recorder != "off":
-        from logdrive import _requests  # noqa: F401
 
 
 def _reopen(url: str | None, options: dict[str, Any], level: str | None = None) -> Client:

@@ -20,6 +20,7 @@ from logdrive import (
     _masking,
     _native,
     _originals,
+    _pipe,
     _standard_arguments,
     _trace,
     _warnings,
@@ -52,10 +53,11 @@ class Handler(_native.RecordHandler, logging.Handler):
     option, the handler writes to `sys.stderr`. ConfigurationError names an argument that cannot be
     honoured.
 
-    A stream is written and flushed in the call, as by `StreamHandler`. The URLs `stdout://` and
-    `stderr://` never wait for a reader, and neither do the process's own standard streams with
-    `direct_writes=False`. Lines that belong to no call, such as a rate limit's summary, go to the
-    descriptor of standard output if that is the stream, and otherwise to that of standard error.
+    A stream is written and flushed in the call, as by `StreamHandler`. The call waits for a full
+    pipe, even for a non-blocking one. The URLs `stdout://` and `stderr://` never wait for a reader, and
+    neither do the process's own standard streams with `direct_writes=False`. Lines that belong to no
+    call, such as a rate limit's summary, go to the descriptor of standard output if that is the
+    stream, and otherwise to that of standard error.
 
     An ERROR and all lines before it are in the handler's files when its call returns, unless
     `flush_on` or `direct_writes=False` is set.
@@ -123,11 +125,13 @@ class Handler(_native.RecordHandler, logging.Handler):
         logging.Handler.__init__(self, level)
 
         self._stream = translated.stream
+        self._write_to_pipe = _pipe.writer_for(self._stream)
         # With `memory://`, or without the native module, the core renders no lines.
         is_foreign = self._stream is not None and not _standard_arguments.is_standard_stream(self._stream)
         self._prints_itself = is_foreign and not target._has_outputs
         self._only_prints = self._prints_itself and translated.is_only_stream
-        self._has_standard_line = translated.is_standard and target._writes_lines
+        is_standard = translated.is_standard or (translated.is_inferred and target._is_console)
+        self._has_standard_line = is_standard and target._writes_lines
         self.target = target
         self.flush_timeout = flush_timeout
         location = location or target._shows_location
@@ -190,9 +194,6 @@ class Handler(_native.RecordHandler, logging.Handler):
     def _announce_formatter(self) -> None:
         if self.formatter or self._has_standard_line or _originals.has_custom_format(self):
             self.target._expect_lines()
-            # The native module needs it for the first record, when an import may no longer work.
-            with contextlib.suppress(ImportError):
-                from logdrive import _translation  # noqa: F401
 
     def _encoded(self, line: str) -> str | bytes:
         """Returns a formatter's line in the handler's encoding. A byte order mark starts each file instead."""
@@ -236,7 +237,12 @@ class Handler(_native.RecordHandler, logging.Handler):
     def _print(self, record: logging.LogRecord, line: str) -> None:
         """Writes to the stream without the core, as `logging.StreamHandler` does."""
         is_enabled = record.levelno >= self.target._level * 10 and not hasattr(record, _formatting.OWN_LEVEL_FIELD)
-        if self._stream is not None and is_enabled:
+        if self._stream is None or not is_enabled:
+            return
+
+        if self._write_to_pipe is not None:
+            self._write_to_pipe(line)
+        else:
             self._stream.write(line)
             if hasattr(self._stream, "flush"):
                 self._stream.flush()
@@ -251,9 +257,7 @@ class Handler(_native.RecordHandler, logging.Handler):
         """Saves the line of a signal handler that has interrupted a write to the same stream."""
         if self._stream is None or not str(error).startswith("reentrant call"):
             raise error
-        rest = text.encode(self._stream.encoding, "backslashreplace")
-        while rest:
-            rest = rest[os.write(self._stream.fileno(), rest) :]
+        _pipe.write_all(self._stream.fileno(), text.encode(self._stream.encoding, "backslashreplace"))
 
     def _send(self, given: logging.LogRecord) -> None:
         is_custom = _originals.has_custom_format(self)

@@ -61,6 +61,8 @@ class Translated:
         self.options = options
         # Whether a path or a stream has named the destination, as for a standard handler.
         self.is_standard = is_standard
+        # Whether the core chooses between OpenTelemetry's endpoint and standard error.
+        self.is_inferred = False
         # The Python stream that gets the console's lines.
         self.stream: TextIO | None = None
         # Whether that stream is the only destination that was asked for.
@@ -162,8 +164,8 @@ def translate(target: Any, arguments: dict[str, Any]) -> Translated:
     if _environment.variable("LOGDRIVE_URL"):
         return Translated(None, options)
 
-    # The core chooses between OpenTelemetry's endpoint and standard error.
-    translated = Translated(None, options, is_standard=True)
+    translated = Translated(None, options)
+    translated.is_inferred = True
     translated.lend(sys.stderr)
     return translated
 

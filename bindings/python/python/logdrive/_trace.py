@@ -36,7 +36,14 @@ def of_record(fields: dict[str, Any]) -> str | None:
 
 def capture_at_creation() -> None:
     """Remembers the span of new records, if OpenTelemetry is installed."""
-    from importlib.util import find_spec
-
-    if "opentelemetry" in sys.modules or find_spec("opentelemetry") is not None:
+    if "opentelemetry" in sys.modules or _is_installed():
         _creation.remember("span", current)
+
+
+def _is_installed() -> bool:
+    try:
+        from importlib.util import find_spec
+    except ImportError:
+        # No module can be found any more, as after chroot.
+        return False
+    return find_spec("opentelemetry") is not None
