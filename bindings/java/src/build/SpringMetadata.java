@@ -30,6 +30,11 @@ public final class SpringMetadata {
         "Boolean",
         "Whether logdrive.url adds an appender. Unless this is set, it does so if the application does not use logdrive itself.",
         null);
+    metadata.addProperty(
+        "logging.logdrive.follow",
+        "String",
+        "An appender, such as CONSOLE or FILE, whose output is sent instead of the root logger's records. With none, those are sent without a warning.",
+        null);
 
     Matcher option = OPTION.matcher(Files.readString(Path.of(arguments[0])).replace("\r\n", "\n"));
     while (option.find()) {

@@ -196,6 +196,17 @@ public final class AppenderCore {
     return value.equals(options.get(name)) || parameters.contains(name + "=" + value);
   }
 
+  /** Returns whether it is certain that no logger passes its events to the appender. */
+  public boolean isUnused() {
+    FrameworkLevels levels = controlled.get();
+    return levels != null && levels.isUnused();
+  }
+
+  /** Returns the ordinal of the client's default level. */
+  public int level() {
+    return lease.level();
+  }
+
   /** The client behind it. */
   public Client client() {
     return client;

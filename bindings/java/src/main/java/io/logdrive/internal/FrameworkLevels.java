@@ -85,6 +85,15 @@ public abstract class FrameworkLevels {
     return true;
   }
 
+  /** Returns whether it is certain that no logger passes its events to the appender. */
+  protected boolean isUnused(Object context) {
+    return false;
+  }
+
+  final boolean isUnused() {
+    return isUnused(contextSource.get());
+  }
+
   /** Returns whether this level is enabled on a logger whose events may reach the appender. */
   protected abstract boolean enables(Object context, String level);
 

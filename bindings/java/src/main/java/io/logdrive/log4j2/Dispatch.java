@@ -47,12 +47,17 @@ final class Dispatch {
   /** Returns whether the level is enabled on a logger whose events may reach the appender. */
   boolean enables(Level level) {
     // Not every wrapper shows its appenders.
-    boolean isHidden = loggers().stream().noneMatch(this::reaches);
+    boolean isHidden = !isReferenced();
     Predicate<LoggerConfig> mayReach = logger -> isHidden || reaches(logger);
     LoggerContext context = Contexts.of(configuration);
     boolean isCurrent = context != null && context.getConfiguration() == configuration;
     return loggers().stream().anyMatch(it -> level.isMoreSpecificThan(it.getLevel()) && mayReach.test(it))
         || isCurrent && context.getLoggers().stream().anyMatch(it -> level.isMoreSpecificThan(it.getLevel()) && mayReach.test(it.get()));
+  }
+
+  /** Returns whether any logger has the appender, directly or through a queue. */
+  boolean isReferenced() {
+    return loggers().stream().anyMatch(this::reaches);
   }
 
   /** Returns whether a logger's events go to the appender, directly or through a queue. */
@@ -122,9 +127,14 @@ final class Dispatch {
     if (filter instanceof CompositeFilter) {
       return Arrays.stream(((CompositeFilter) filter).getFiltersArray()).anyMatch(each -> mayDeny(each, level));
     }
-    if (filter instanceof ThresholdFilter || filter instanceof LevelRangeFilter) {
-      return filter.filter(null, level, null, (Object) null, null) == Filter.Result.DENY;
-    }
-    return filter != null;
+    return readsOnlyLevel(filter) ? decide(filter, level) == Filter.Result.DENY : filter != null;
+  }
+
+  static boolean readsOnlyLevel(Filter filter) {
+    return filter instanceof ThresholdFilter || filter instanceof LevelRangeFilter;
+  }
+
+  static Filter.Result decide(Filter filter, Level level) {
+    return filter.filter(null, level, null, (Object) null, null);
   }
 }

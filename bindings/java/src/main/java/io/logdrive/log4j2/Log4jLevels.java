@@ -81,6 +81,13 @@ final class Log4jLevels extends FrameworkLevels {
   }
 
   @Override
+  protected boolean isUnused(Object context) {
+    Configuration configuration = (Configuration) context;
+    boolean isDeclared = configuration.getAppenders().containsValue(appender);
+    return isDeclared && !new Dispatch(configuration, appender).isReferenced() && !new Log4jRouting(configuration).hasOpaqueRoute();
+  }
+
+  @Override
   protected boolean enables(Object context, String name) {
     return new Dispatch((Configuration) context, appender).enables(Level.valueOf(name));
   }

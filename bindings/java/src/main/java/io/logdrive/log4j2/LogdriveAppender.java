@@ -203,7 +203,7 @@ public final class LogdriveAppender extends AbstractAppender {
     return isStopped;
   }
 
-  private static Severity severity(Level level) {
+  static Severity severity(Level level) {
     int number = level.intLevel();
     if (number <= Level.FATAL.intLevel()) {
       return Severity.FATAL;

@@ -106,9 +106,39 @@ final class Dispatch {
   boolean enables(Level level) {
     List<Logger> loggers = context.getLoggerList();
     // Not every wrapper shows its appenders.
-    boolean isHidden = loggers.stream().noneMatch(logger -> has(logger, each -> each == appender));
+    boolean isHidden = !isReferenced();
     return loggers.stream()
         .anyMatch(logger -> level.isGreaterOrEqual(logger.getEffectiveLevel()) && (isHidden || reaches(logger, each -> each == appender)));
+  }
+
+  /** Returns whether any logger has the appender, directly or through a wrapper that shows it. */
+  boolean isReferenced() {
+    return context.getLoggerList().stream().anyMatch(logger -> has(logger, each -> each == appender));
+  }
+
+  /** Returns how often a logger's events are passed to another appender, if no filter drops them. */
+  int copies(String loggerName, Appender<?> other) {
+    int copies = 0;
+    for (Logger logger : ancestry(loggerName)) {
+      copies += references(logger, other);
+      if (!logger.isAdditive()) {
+        break;
+      }
+    }
+    return copies;
+  }
+
+  private static int references(AppenderAttachable<?> parent, Appender<?> wanted) {
+    int count = 0;
+    for (Iterator<? extends Appender<?>> all = parent.iteratorForAppenders(); all.hasNext(); ) {
+      Appender<?> each = all.next();
+      if (each == wanted) {
+        count++;
+      } else if (each instanceof AppenderAttachable) {
+        count += references((AppenderAttachable<?>) each, wanted);
+      }
+    }
+    return count;
   }
 
   /** Returns whether a logger's events go to a wanted appender, directly or through a wrapper. */
@@ -155,18 +185,19 @@ final class Dispatch {
     if (known != null) {
       return known;
     }
-    return context.exists(name) == null ? NO_LOGGERS : ancestries.computeIfAbsent(name, this::findAncestry);
+    return context.exists(name) == null ? NO_LOGGERS : ancestries.computeIfAbsent(name, absent -> findAncestry(context, absent));
   }
 
-  private Logger[] findAncestry(String name) {
+  static Logger[] findAncestry(LoggerContext context, String name) {
+    Logger root = context.getLogger(Logger.ROOT_LOGGER_NAME);
     List<Logger> loggers = new ArrayList<>();
     for (int end = name.length(); end > 0; end = Math.max(name.lastIndexOf('.', end - 1), name.lastIndexOf('$', end - 1))) {
       Logger logger = context.exists(name.substring(0, end));
-      if (logger != null) {
+      if (logger != null && logger != root) {
         loggers.add(logger);
       }
     }
-    loggers.add(context.getLogger(Logger.ROOT_LOGGER_NAME));
+    loggers.add(root);
     return loggers.toArray(NO_LOGGERS);
   }
 }

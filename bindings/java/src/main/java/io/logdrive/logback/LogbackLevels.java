@@ -79,6 +79,11 @@ final class LogbackLevels extends FrameworkLevels {
   }
 
   @Override
+  protected boolean isUnused(Object context) {
+    return !dispatch.isReferenced() && !new LogbackRouting((LoggerContext) context).hasOpaqueRoute();
+  }
+
+  @Override
   protected boolean enables(Object context, String level) {
     return dispatch.enables(level(level));
   }

@@ -14,6 +14,7 @@ import io.logdrive.internal.Margins;
 import io.logdrive.internal.Texts;
 import java.nio.charset.Charset;
 import java.nio.charset.StandardCharsets;
+import java.util.Arrays;
 import java.util.Collections;
 import java.util.HashMap;
 import java.util.IdentityHashMap;
@@ -33,6 +34,7 @@ import java.util.regex.Pattern;
 public abstract class LogdriveAppenderBase<E> extends UnsynchronizedAppenderBase<E> {
   private static final Pattern UNDEFINED = Pattern.compile("[\\w.-]+" + CoreConstants.UNDEFINED_PROPERTY_SUFFIX);
   private static final Pattern ENCODER = Pattern.compile("encoder|layout", Pattern.CASE_INSENSITIVE);
+  private static final String BOOTSTRAP_LISTENER = "org.springframework.cloud.bootstrap.BootstrapApplicationListener";
 
   Encoder<E> encoder;
 
@@ -129,6 +131,12 @@ public abstract class LogdriveAppenderBase<E> extends UnsynchronizedAppenderBase
       return;
     }
 
+    if (lacksPropertiesInBootstrap()) {
+      // Without a core it ignores events, of which Logback would warn if it were not started.
+      super.start();
+      return;
+    }
+
     warnOfUndefined(url);
     warnOfUndefined(stream);
     options.values().forEach(this::warnOfUndefined);
@@ -158,6 +166,15 @@ public abstract class LogdriveAppenderBase<E> extends UnsynchronizedAppenderBase
     super.start();
   }
 
+  /**
+   * Spring Cloud's bootstrap context configures logging without the application's properties. The application
+   * then configures it again, which reports what is still undefined.
+   */
+  private boolean lacksPropertiesInBootstrap() {
+    boolean hasUndefined = UNDEFINED.matcher(url + " " + stream + " " + options.values()).find();
+    return hasUndefined && Arrays.stream(new Throwable().getStackTrace()).anyMatch(it -> it.getClassName().equals(BOOTSTRAP_LISTENER));
+  }
+
   /** Returns the encoder's charset, or null if it does not tell. */
   Charset charset() {
     if (!(encoder instanceof LayoutWrappingEncoder)) {
@@ -176,7 +193,7 @@ public abstract class LogdriveAppenderBase<E> extends UnsynchronizedAppenderBase
     addError("appender '" + getName() + "' cannot start: " + reason, cause);
   }
 
-  private void warn(String message) {
+  void warn(String message) {
     String text = "appender '" + getName() + "': " + message;
     addWarn(text);
     printUnlessListened(text);

@@ -1,6 +1,7 @@
 package io.logdrive.spring;
 
 import io.logdrive.Client;
+import io.logdrive.log4j2.Log4jRouting;
 import io.logdrive.log4j2.LogdriveAppender;
 import java.util.Map;
 import org.apache.logging.log4j.LogManager;
@@ -24,6 +25,8 @@ final class Log4jRoot implements RootLogger {
   private LogdriveAppender appender;
   /** The configuration that has the appender, and stops it. */
   private Configuration owner;
+  /** Ends the flow of events to the appender. */
+  private Runnable disconnect;
 
   private Log4jRoot(LoggerContext context, ReloadListener onReload) {
     this.context = context;
@@ -102,31 +105,51 @@ final class Log4jRoot implements RootLogger {
   }
 
   @Override
-  public void attach(String url, Map<String, String> options) {
-    if (isAttached()) {
-      owner.getRootLogger().removeAppender(appender.getName());
-      owner.getAppenders().remove(appender.getName());
-      appender.stop();
-    }
+  public Log4jRouting routing() {
+    return new Log4jRouting(latestConfiguration());
+  }
+
+  @Override
+  public void attach(String url, Map<String, String> options, String followed) {
+    detach();
 
     owner = latestConfiguration();
-    appender = build(url, options);
+    appender = build(url, options, followed);
     // A configuration starts the appenders that it has by then.
     if (owner.isStarted()) {
       appender.start();
     }
     owner.addAppender(appender);
-    owner.getRootLogger().addAppender(appender, null, null);
+
+    disconnect = followed == null ? addToRoot() : routing().follow(followed, appender);
     context.updateLoggers();
   }
 
-  private <B extends LogdriveAppender.Builder<B>> LogdriveAppender build(String url, Map<String, String> options) {
+  private Runnable addToRoot() {
+    owner.getRootLogger().addAppender(appender, null, null);
+    return () -> owner.getRootLogger().removeAppender(appender.getName());
+  }
+
+  @Override
+  public void detach() {
+    if (isAttached()) {
+      disconnect.run();
+      owner.getAppenders().remove(appender.getName());
+      appender.stop();
+    }
+  }
+
+  private <B extends LogdriveAppender.Builder<B>> LogdriveAppender build(String url, Map<String, String> options, String followed) {
     Property[] properties =
         options.entrySet().stream().map(option -> Property.createProperty(option.getKey(), option.getValue())).toArray(Property[]::new);
     // Log4j ignores a second appender of the same name.
     String name = owner.getAppender(APPENDER_NAME) == null ? APPENDER_NAME : APPENDER_NAME + "-spring";
 
     B builder = LogdriveAppender.newBuilder();
+    if (followed != null) {
+      builder.setLayout(owner.getAppender(followed).getLayout());
+    }
+
     LogdriveAppender built = builder.setName(name).setConfiguration(owner).setPropertyArray(properties).setUrl(url).build();
     if (built == null) {
       throw new UnavailableException("Log4j has not accepted the appender; see its status messages");

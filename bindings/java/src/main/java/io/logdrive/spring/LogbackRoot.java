@@ -7,17 +7,25 @@ import ch.qos.logback.classic.spi.LoggerContextListener;
 import ch.qos.logback.classic.turbo.TurboFilter;
 import ch.qos.logback.core.spi.FilterReply;
 import io.logdrive.Client;
+import io.logdrive.logback.LogbackRouting;
 import io.logdrive.logback.LogdriveAppender;
 import java.util.Map;
+import java.util.concurrent.TimeUnit;
+import java.util.concurrent.atomic.AtomicReference;
 import org.slf4j.ILoggerFactory;
 import org.slf4j.LoggerFactory;
 import org.slf4j.Marker;
 
 /** Logback's root logger. */
 final class LogbackRoot implements RootLogger, LoggerContextListener {
+  /** How long Logback may take to load a configuration. */
+  private static final long RELOAD_NANOS_MAX = TimeUnit.SECONDS.toNanos(10);
+
   private final LoggerContext context;
   private final Logger root;
   private final ReloadListener onReload;
+  /** Ends the flow of events to the appender, or is null. A reset takes it without the lock of {@link Attachment}. */
+  private final AtomicReference<Runnable> disconnect = new AtomicReference<>();
   /** Null until the first is attached. */
   private volatile LogdriveAppender appender;
 
@@ -34,23 +42,40 @@ final class LogbackRoot implements RootLogger, LoggerContextListener {
   }
 
   @Override
-  public void attach(String url, Map<String, String> options) {
+  public LogbackRouting routing() {
+    return new LogbackRouting(context);
+  }
+
+  @Override
+  public void attach(String url, Map<String, String> options, String followed) {
     LogdriveAppender added = new LogdriveAppender();
     added.setContext(context);
     added.setName(APPENDER_NAME);
     added.setUrl(url);
     options.forEach((name, value) -> added.addOption(name + "=" + value));
-    added.start();
-    root.addAppender(added);
 
-    LogdriveAppender previous = appender;
+    // The new appender comes first, so that other threads' events reach at least one.
+    Runnable disconnectAdded = followed == null ? addToRoot(added) : routing().follow(followed, added);
+    detach();
     appender = added;
-    if (previous != null) {
-      root.detachAppender(previous);
-      previous.stop();
-    }
+    disconnect.set(disconnectAdded);
 
     listen();
+  }
+
+  private Runnable addToRoot(LogdriveAppender added) {
+    added.start();
+    root.addAppender(added);
+    return () -> root.detachAppender(added);
+  }
+
+  @Override
+  public void detach() {
+    Runnable action = disconnect.getAndSet(null);
+    if (action != null) {
+      action.run();
+      appender.stop();
+    }
   }
 
   /** Each reset removes the listener after it has called it. */
@@ -71,8 +96,8 @@ final class LogbackRoot implements RootLogger, LoggerContextListener {
 
   @Override
   public void onReset(LoggerContext reset) {
-    // A wrapper that has taken the appender from the root logger may not have stopped it.
-    appender.stop();
+    // The reset has stopped the appender only if that was directly on the root logger.
+    detach();
     context.addTurboFilter(new ReloadWatch());
   }
 
@@ -96,12 +121,19 @@ final class LogbackRoot implements RootLogger, LoggerContextListener {
    * because Logback stops all appenders before it reads the new configuration.
    */
   private final class ReloadWatch extends TurboFilter {
+    private final long resetNanos = System.nanoTime();
+
     @Override
     public FilterReply decide(Marker marker, Logger logger, Level level, String format, Object[] arguments, Throwable thrown) {
       boolean isConfigured = root.getLevel() != Level.DEBUG || root.iteratorForAppenders().hasNext();
-      if (isConfigured) {
-        // Before the removal, so that other threads wait for the appender too.
-        onReload.reloaded(true);
+      if (!isConfigured) {
+        return FilterReply.NEUTRAL;
+      }
+
+      // Before the removal, so that other threads wait for the appender too.
+      boolean hasSucceeded = onReload.reloaded(true);
+      // After a failure, the rest of the configuration may still bring the followed appender.
+      if (hasSucceeded || System.nanoTime() - resetNanos > RELOAD_NANOS_MAX) {
         LogbackRoot.this.context.getTurboFilterList().remove(this);
       }
       return FilterReply.NEUTRAL;

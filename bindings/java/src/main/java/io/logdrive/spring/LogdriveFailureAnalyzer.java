@@ -6,7 +6,7 @@ import org.springframework.boot.diagnostics.FailureAnalyzer;
 /** Reports an invalid {@code logdrive.*} property without a stack trace. Boot finds it in {@code spring.factories}. */
 public final class LogdriveFailureAnalyzer implements FailureAnalyzer {
   private static final String ACTION =
-      "Correct that property, or its LOGDRIVE_* variable. To start without logdrive, set " + Settings.ENABLED + "=false.";
+      "Correct that property, or its environment variable. To start without logdrive, set " + Settings.ENABLED + "=false.";
 
   /** Called by Spring Boot. */
   public LogdriveFailureAnalyzer() {}

@@ -1,15 +1,21 @@
 package io.logdrive.spring;
 
 import io.logdrive.internal.AppenderCore;
+import java.util.List;
 import java.util.Set;
 import java.util.TreeSet;
-import java.util.logging.Level;
+import java.util.concurrent.atomic.AtomicReference;
 import java.util.logging.Logger;
+import org.springframework.beans.factory.support.DefaultSingletonBeanRegistry;
 import org.springframework.boot.SpringApplication;
 import org.springframework.boot.context.event.ApplicationContextInitializedEvent;
 import org.springframework.boot.context.event.ApplicationEnvironmentPreparedEvent;
+import org.springframework.boot.context.event.ApplicationFailedEvent;
 import org.springframework.boot.context.event.SpringApplicationEvent;
 import org.springframework.boot.context.logging.LoggingApplicationListener;
+import org.springframework.boot.logging.LogLevel;
+import org.springframework.boot.logging.LoggerConfiguration;
+import org.springframework.boot.logging.LoggingSystem;
 import org.springframework.context.ApplicationListener;
 import org.springframework.context.ConfigurableApplicationContext;
 import org.springframework.core.Ordered;
@@ -24,9 +30,15 @@ import org.springframework.util.ClassUtils;
  * <p>The other {@code logdrive.*} properties are client options. The appender is left out if the application
  * has its own or {@linkplain OwnUse uses the URL itself}, unless {@code logging.logdrive.enabled} is true.
  * It belongs to the process, like Boot's log file, and ends when Boot stops the logging system.
+ *
+ * <p>If {@code logging.logdrive.follow} names another appender, that one's output is sent instead.
  */
 public final class LogdriveListener implements ApplicationListener<SpringApplicationEvent>, Ordered {
   private static final String METERS_BEAN = "io.logdrive.spring.meters";
+  private static final String RELEASE_BEAN = "io.logdrive.spring.release";
+
+  /** The latest warning of {@link Differences}, which further contexts do not repeat. */
+  private static final AtomicReference<String> DIFFERENCES = new AtomicReference<>();
 
   private final OwnUse ownUse = new OwnUse();
 
@@ -45,6 +57,9 @@ public final class LogdriveListener implements ApplicationListener<SpringApplica
       attachEarly(event.getSpringApplication(), ((ApplicationEnvironmentPreparedEvent) event).getEnvironment());
     } else if (event instanceof ApplicationContextInitializedEvent) {
       attach(event.getSpringApplication(), ((ApplicationContextInitializedEvent) event).getApplicationContext());
+    } else if (event instanceof ApplicationFailedEvent) {
+      Attachment.release(event.getSpringApplication());
+      Attachment.release(((ApplicationFailedEvent) event).getApplicationContext());
     }
   }
 
@@ -54,7 +69,11 @@ public final class LogdriveListener implements ApplicationListener<SpringApplica
       return;
     }
 
-    Attachment.keepWhileStarting(null);
+    if (Settings.isTurnedOff(environment)) {
+      Attachment.request(application, null);
+      return;
+    }
+
     Settings settings = Settings.of(environment);
     if (settings == null || ownUse.find(application, settings) != null) {
       return;
@@ -62,7 +81,7 @@ public final class LogdriveListener implements ApplicationListener<SpringApplica
 
     try {
       if (Attachment.attach(settings)) {
-        Attachment.keepWhileStarting(settings);
+        Attachment.request(application, settings);
       }
     } catch (InvalidSettingsException | UnavailableException repeatedLater) {
       // The second attempt reports what is still wrong.
@@ -75,10 +94,13 @@ public final class LogdriveListener implements ApplicationListener<SpringApplica
       return;
     }
 
-    Attachment.keepWhileStarting(null);
+    boolean hasEarlyRequest = Attachment.forget(application);
     Settings settings = Settings.of(context.getEnvironment());
-    if (settings != null) {
-      attachOrExplain(application, context, settings);
+    if (settings != null && attachOrExplain(application, settings)) {
+      request(context, settings);
+      warnOfSettings(context.getEnvironment(), settings);
+    } else if (hasEarlyRequest || Settings.isTurnedOff(context.getEnvironment())) {
+      request(context, null);
     }
     warnOfIgnoredProperties(context.getEnvironment());
 
@@ -88,25 +110,56 @@ public final class LogdriveListener implements ApplicationListener<SpringApplica
     }
   }
 
-  private void attachOrExplain(SpringApplication application, ConfigurableApplicationContext context, Settings settings) {
+  /** Returns whether the appender is attached. */
+  private boolean attachOrExplain(SpringApplication application, Settings settings) {
     if (!settings.isForced && Attachment.hasOwnAppender(settings.url)) {
-      return;
+      if (settings.followed != null) {
+        explain("the application has its own, which ignores " + Settings.FOLLOW);
+      }
+      return false;
     }
 
     String user = ownUse.find(application, settings);
     if (user != null) {
       explain(user + " uses logdrive itself");
-      return;
+      return false;
     }
 
     try {
       if (Attachment.attach(settings)) {
-        Attachment.keepWhileActive(context, settings);
-      } else {
-        explain("the application has its own, with another URL");
+        return true;
       }
+      explain("the application has its own, with another URL");
     } catch (UnavailableException unavailable) {
-      log(Level.WARNING, "logdrive delivers nothing: " + unavailable.getMessage());
+      warn("logdrive delivers nothing: " + unavailable.getMessage());
+    }
+    return false;
+  }
+
+  /** Keeps the settings, or null for no appender, in force until the context is closed. */
+  private static void request(ConfigurableApplicationContext context, Settings settings) {
+    if (Attachment.overrules(settings)) {
+      String effect = settings == null ? "are not sent" : "are sent with its settings";
+      Attachment.warn("a process has one appender, so while this Spring context is open, the records of earlier ones " + effect);
+    }
+    Attachment.request(context, settings);
+
+    // The first bean is destroyed last, whereas ContextClosedEvent precedes what the others log at their end.
+    if (context.getBeanFactory() instanceof DefaultSingletonBeanRegistry) {
+      ((DefaultSingletonBeanRegistry) context.getBeanFactory()).registerDisposableBean(RELEASE_BEAN, () -> Attachment.release(context));
+    }
+  }
+
+  /** Writes to standard error, because the thresholds and filters in question could hide a record. */
+  private static void warnOfSettings(ConfigurableEnvironment environment, Settings settings) {
+    List<String> unresolved = settings.unresolved();
+    if (!unresolved.isEmpty()) {
+      Attachment.warn("an unresolved placeholder is used as plain text in " + String.join(", ", unresolved) + "; define it, or give it a default");
+    }
+
+    String differences = settings.hasFollowProperty ? null : Attachment.differences(environment);
+    if (differences != null && !differences.equals(DIFFERENCES.getAndSet(differences))) {
+      Attachment.warn(differences);
     }
   }
 
@@ -124,17 +177,32 @@ public final class LogdriveListener implements ApplicationListener<SpringApplica
 
     if (!ignored.isEmpty()) {
       String advice = "Pass each as an option of the appender, with <springProperty> in Logback or ${spring:...} in Log4j.";
-      log(Level.WARNING, "logdrive's appender in the logging configuration ignores " + String.join(", ", ignored) + ". " + advice);
+      warn("logdrive's appender in the logging configuration ignores " + String.join(", ", ignored) + ". " + advice);
     }
   }
 
   private static void explain(String reason) {
-    log(Level.INFO, "logdrive adds no appender, because " + reason + ". Set " + Settings.ENABLED + " to true to add one, or to false.");
+    warn("logdrive adds no appender, because " + reason + ". Set " + Settings.ENABLED + " to true to add one, or to false.");
   }
 
-  /** Boot routes java.util.logging to the application's framework. */
-  private static void log(Level level, String message) {
-    Logger.getLogger(LogdriveListener.class.getName()).log(level, message);
+  /** Boot routes java.util.logging to the application's framework, whose level may hide a warning. */
+  private static void warn(String message) {
+    if (hidesWarnings()) {
+      System.err.println(message);
+    } else {
+      Logger.getLogger(LogdriveListener.class.getName()).warning(message);
+    }
+  }
+
+  /** Asks Boot, because java.util.logging does not know Log4j's levels. */
+  private static boolean hidesWarnings() {
+    try {
+      LoggingSystem system = LoggingSystem.get(LogdriveListener.class.getClassLoader());
+      LoggerConfiguration root = system.getLoggerConfiguration(LoggingSystem.ROOT_LOGGER_NAME);
+      return root != null && root.getEffectiveLevel().compareTo(LogLevel.WARN) > 0;
+    } catch (RuntimeException unknownLevel) {
+      return true;
+    }
   }
 
   /**

@@ -19,16 +19,15 @@ import org.springframework.util.StreamUtils;
  * topic, such as one for audit records, must then not get the application's whole log.
  *
  * <p>Such a client may open at any later time, so this searches the packages that a component scan reads by
- * default, and the logging frameworks' files.
+ * default. Of the appenders, only that of an access log starts too late for {@link Attachment#ownAppenders}.
  */
 final class OwnUse {
-  private static final String[] FILES = {
-    "logback-spring.xml", "logback.xml", "logback-access-spring.xml", "logback-access.xml", "log4j2-spring.xml", "log4j2.xml"
-  };
+  private static final String[] FILES = {"logback-access-spring.xml", "logback-access.xml"};
 
+  private static final Pattern XML_COMMENT = Pattern.compile("<!--.*?-->", Pattern.DOTALL);
   /** A class's reference to one that opens a client, or an appender in XML. */
   private static final Pattern OPENS_CLIENT =
-      Pattern.compile("io/logdrive/(Logdrive(?!Exception)|jul/|log4j2/|logback/)|class=.io\\.logdrive\\.|<Logdrive\\s");
+      Pattern.compile("io/logdrive/(Logdrive(?!Exception)|jul/|log4j2/|logback/)|class=.io\\.logdrive\\.");
   /** A placeholder, a lookup of Log4j, or a {@code springProperty} of Logback. */
   private static final Pattern REFERENCE = Pattern.compile("(\\$\\{(spring:)?|source=.)logdrive\\.url");
 
@@ -87,6 +86,10 @@ final class OwnUse {
     // Much faster than the patterns, and enough for nearly all files.
     if (!text.contains("ogdrive")) {
       return;
+    }
+
+    if (Arrays.asList(FILES).contains(file.getFilename())) {
+      text = XML_COMMENT.matcher(text).replaceAll("");
     }
 
     if (OPENS_CLIENT.matcher(text).find()) {

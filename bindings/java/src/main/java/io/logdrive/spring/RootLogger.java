@@ -1,6 +1,7 @@
 package io.logdrive.spring;
 
 import io.logdrive.Client;
+import io.logdrive.internal.Routing;
 import java.util.Map;
 import org.springframework.util.ClassUtils;
 
@@ -10,8 +11,8 @@ interface RootLogger {
 
   /** Is called when the framework has loaded a configuration that lacks the appender. */
   interface ReloadListener {
-    /** {@code hasGap} is false only if no event can have missed the appender. */
-    void reloaded(boolean hasGap);
+    /** {@code hasGap} is false only if no event can have missed the appender. Returns false if attaching has failed. */
+    boolean reloaded(boolean hasGap);
   }
 
   /**
@@ -35,8 +36,19 @@ interface RootLogger {
     return root;
   }
 
-  /** Adds a new appender in place of the previous one. A null URL means that of the environment. */
-  void attach(String url, Map<String, String> options);
+  /** Reads the latest configuration. */
+  Routing routing();
+
+  /**
+   * Adds a new appender in place of the previous one.
+   *
+   * @param url null for that of the environment
+   * @param followed a followable appender, whose events and encoder it gets, or null for the root logger's events
+   */
+  void attach(String url, Map<String, String> options, String followed);
+
+  /** Removes and stops the appender, if it is attached. */
+  void detach();
 
   /** Returns whether the latest configuration has the appender. */
   boolean isAttached();

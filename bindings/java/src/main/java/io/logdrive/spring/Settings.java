@@ -7,7 +7,9 @@ import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Locale;
 import java.util.Map;
+import java.util.Objects;
 import java.util.TreeMap;
+import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 import org.springframework.boot.context.properties.source.ConfigurationProperty;
 import org.springframework.boot.context.properties.source.ConfigurationPropertyName;
@@ -27,6 +29,10 @@ import org.springframework.core.env.SystemEnvironmentPropertySource;
 final class Settings {
   /** Outside {@code logdrive.*}, because the core warns of a variable with that prefix that is not an option. */
   static final String ENABLED = "logging.logdrive.enabled";
+  /** Names the appender whose output is sent instead of the root logger's events. */
+  static final String FOLLOW = "logging.logdrive.follow";
+  /** The value of {@link #FOLLOW} that chooses the root logger's events explicitly. */
+  static final String NONE = "none";
 
   private static final String URL = "url";
   private static final String NAME = "name";
@@ -39,6 +45,8 @@ final class Settings {
   private static final Pattern PAIRS = Pattern.compile("(destination\\.[^.]+\\.)?(attributes|http\\.headers)");
   /** The start of a header's reference to a secret, which is also the syntax of a placeholder with a default. */
   private static final Pattern SECRET_REFERENCE = Pattern.compile("\\\\?\\$\\{(?=env:|file:)");
+  private static final Pattern PLACEHOLDER = Pattern.compile("\\$\\{(?!env:|file:)");
+  private static final Pattern UNKNOWN_OPTION = Pattern.compile("unknown option `([^`]+?)(\\.\\.\\.)?`");
 
   /** From a property or from {@code LOGDRIVE_URL}. */
   final String url;
@@ -46,11 +54,15 @@ final class Settings {
   final boolean hasUrlProperty;
   /** Whether the appender is wanted beside the application's own uses of logdrive. */
   final boolean isForced;
+  /** Whether {@link #FOLLOW} is set. */
+  final boolean hasFollowProperty;
+  /** The name in {@link #FOLLOW}, or null for the root logger's events. */
+  final String followed;
 
   private final boolean isUrlInVariable;
   private final Map<String, String> options;
-  /** Null if the application has no name, or if the client has another. */
-  private final String defaultName;
+  /** Empty if the application has no name, or if the client has another. */
+  private final String applicationName;
 
   private Settings(ConfigurableEnvironment environment, Map<String, String> properties, boolean isForced) {
     this.isForced = isForced;
@@ -65,17 +77,25 @@ final class Settings {
     // A URL inherits the parameters of the one that it replaces.
     boolean isNameInUrl = NAME_PARAMETER.matcher(url + variable(URL)).find();
     boolean hasName = isNameInUrl || options.containsKey(NAME) || !variable(NAME).isEmpty();
-    defaultName = hasName ? null : validName(environment.resolvePlaceholders("${spring.application.name:}"));
+    applicationName = hasName ? "" : environment.resolvePlaceholders("${spring.application.name:}");
+
+    String follow = environment.resolvePlaceholders("${" + FOLLOW + ":}").trim();
+    hasFollowProperty = !follow.isEmpty();
+    followed = hasFollowProperty && !follow.equalsIgnoreCase(NONE) ? follow : null;
+  }
+
+  static boolean isTurnedOff(ConfigurableEnvironment environment) {
+    return Boolean.FALSE.equals(environment.getProperty(ENABLED, Boolean.class));
   }
 
   /** Returns null if the application sets no URL, or has turned the appender off. */
   static Settings of(ConfigurableEnvironment environment) {
-    Boolean isEnabled = environment.getProperty(ENABLED, Boolean.class);
-    if (Boolean.FALSE.equals(isEnabled)) {
+    if (isTurnedOff(environment)) {
       return null;
     }
 
-    Settings settings = new Settings(environment, properties(environment), isEnabled != null);
+    boolean isForced = environment.getProperty(ENABLED, Boolean.class) != null;
+    Settings settings = new Settings(environment, properties(environment), isForced);
     return settings.url.isEmpty() ? null : settings;
   }
 
@@ -87,10 +107,43 @@ final class Settings {
       String option = each.getKey();
       boolean isApplied = appender.hasOption(option, each.getValue()) || variable(option).equals(each.getValue());
       if (!isApplied) {
-        ignored.add(PREFIX + "." + option.replace('_', '-'));
+        ignored.add(propertyOf(option));
       }
     }
     return ignored;
+  }
+
+  /** Returns the properties that have a placeholder without a value. */
+  List<String> unresolved() {
+    Map<String, String> values = new TreeMap<>();
+    values.put(propertyOf(URL), url);
+    values.put("spring.application.name", applicationName);
+    options.forEach((option, value) -> values.put(propertyOf(option), value));
+
+    values.values().removeIf(value -> !PLACEHOLDER.matcher(value).find());
+    return new ArrayList<>(values.keySet());
+  }
+
+  /** Returns the property that this error of the core calls unknown. Returns null for any other error, such as one in the URL. */
+  String unknownProperty(String error) {
+    Matcher unknown = UNKNOWN_OPTION.matcher(error);
+    if (!unknown.find()) {
+      return null;
+    }
+
+    String name = unknown.group(1);
+    boolean isShortened = unknown.group(2) != null;
+    for (String option : options.keySet()) {
+      boolean isOfDestination = option.startsWith("destination.") && option.endsWith("." + name);
+      if (option.equals(name) || isOfDestination || isShortened && option.startsWith(name)) {
+        return propertyOf(option);
+      }
+    }
+    return null;
+  }
+
+  private static String propertyOf(String option) {
+    return PREFIX + "." + option.replace('_', '-');
   }
 
   /** Returns null for the URL of the variable, which the core has to read: the other variables override its parameters. */
@@ -100,6 +153,7 @@ final class Settings {
 
   Map<String, String> options() {
     Map<String, String> all = new TreeMap<>(options);
+    String defaultName = validName(applicationName);
     if (defaultName != null) {
       all.put(NAME, defaultName);
     }
@@ -108,7 +162,7 @@ final class Settings {
 
   /** Ignores the application's name, so that a child context does not rename the service. */
   boolean hasOptionsOf(Settings other) {
-    return url.equals(other.url) && options.equals(other.options);
+    return url.equals(other.url) && options.equals(other.options) && Objects.equals(followed, other.followed);
   }
 
   /** Returns the values by option. A value is null if a variable overrides it. */

@@ -1,6 +1,6 @@
 package io.logdrive.spring;
 
-/** Says why no appender can work in this process. The application starts without one. */
+/** Says why no appender can be added. The application starts without one. */
 final class UnavailableException extends RuntimeException {
   private static final long serialVersionUID = 1;
 

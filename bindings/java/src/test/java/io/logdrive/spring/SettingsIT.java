@@ -82,6 +82,22 @@ class SettingsIT {
   }
 
   @Test
+  void anUnresolvedPlaceholderIsFoundButNotAHeadersSecret() {
+    Settings settings = settings(List.of(URL, "logdrive.attributes.stage=${absent}", "logdrive.http.headers.Key=${env:TOKEN}"));
+
+    assertEquals(List.of("logdrive.attributes"), settings.unresolved());
+  }
+
+  @Test
+  void anUnknownOptionInTheUrlIsNoUnknownProperty() {
+    Settings settings = settings(List.of(URL + "?levl=info", "logdrive.auditTopic=a", "logdrive.destination.k.lingr=1s"));
+
+    assertEquals("logdrive.audit-topic", settings.unknownProperty("unknown option `audit_topic`"));
+    assertEquals("logdrive.destination.k.lingr", settings.unknownProperty("destination.k: unknown option `lingr`"));
+    assertNull(settings.unknownProperty("unknown option `levl`"));
+  }
+
+  @Test
   void theApplicationsNameIsOnlyTheDefault() {
     String name = "spring.application.name=My Shop";
 

@@ -28,6 +28,8 @@ import java.util.stream.Stream;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.ValueSource;
 
 /** Runs the executable jar of src/test/spring/service against a receiver. .ci/java builds it and selects this class. */
 class SpringBootIT {
@@ -38,6 +40,7 @@ class SpringBootIT {
   private static final long PATIENCE_SECONDS = 5 * Program.PATIENCE_SECONDS;
   private static final Pattern ADDRESS = Pattern.compile("listening on ([\\d.:]+)\"");
   private static final String GAP_WARNING = "may be missing";
+  private static final String ROUTES = "--logging.config=classpath:routes-" + FRAMEWORK + ".xml";
   private static final ObjectMapper JSON = new ObjectMapper();
 
   private final Map<String, String> variables = new HashMap<>();
@@ -73,6 +76,12 @@ class SpringBootIT {
   private void awaitExit(int status) throws InterruptedException {
     assertTrue(process.waitFor(PATIENCE_SECONDS, TimeUnit.SECONDS), this::output);
     assertEquals(status, process.exitValue(), this::output);
+  }
+
+  /** Runs the job to its end, with the receiver's URL as a property. */
+  private void runJob(int status, String... arguments) throws IOException, InterruptedException {
+    start("job.Job", Stream.concat(Stream.of(arguments), Stream.of("--logdrive.url=" + receiver.url())).toArray(String[]::new));
+    awaitExit(status);
   }
 
   private void awaitAddress() throws InterruptedException {
@@ -132,6 +141,10 @@ class SpringBootIT {
   private void assertReceiverHasTheConsole() throws IOException {
     assertEquals(console().stream().sorted().toList(), receiver.texts().stream().sorted().toList());
     receiver.verified();
+  }
+
+  private void assertNothingWasSent() throws IOException {
+    assertTrue(receiver.texts().get(0).startsWith("logdrive: no receiver data"), this::output);
   }
 
   private List<String> steps() throws IOException {
@@ -194,8 +207,9 @@ class SpringBootIT {
     receiver.verified();
   }
 
-  @Test
-  void anEditedFileLosesNothingInLog4jAndCausesAWarningInLogback() throws Exception {
+  @ParameterizedTest
+  @ValueSource(strings = {"", "console"})
+  void anEditedFileLosesNothingInLog4jAndCausesAWarningInLogback(String followed) throws Exception {
     String log4j =
         """
         <Configuration monitorInterval="1">
@@ -209,15 +223,18 @@ class SpringBootIT {
     String logback =
         """
         <configuration scan="true" scanPeriod="1 second">
-          <root level="INFO"/>
+          <appender name="console" class="ch.qos.logback.core.FileAppender">
+            <file>console.log</file>
+            <encoder><pattern>%m%n</pattern></encoder>
+          </appender>
+          <root level="INFO"><appender-ref ref="console"/></root>
           <logger name="probe" level="OFF"/>
         </configuration>
         """;
     boolean isLog4j = FRAMEWORK.equals("log4j2");
     Path file = Files.writeString(receiver.dir().resolve("watched.xml"), isLog4j ? log4j : logback);
 
-    start("job.Job", "-Dscenario=edit", "--logging.config=" + file, "--logdrive.url=" + receiver.url());
-    awaitExit(0);
+    runJob(0, "-Dscenario=edit", "--logging.config=" + file, "--logging.logdrive.follow=" + followed);
 
     List<String> missing = new ArrayList<>(read("stdout").lines().filter(it -> it.startsWith("step: ")).toList());
     List<String> steps = steps();
@@ -227,6 +244,134 @@ class SpringBootIT {
     assertTrue(steps.contains("step: edited"));
     assertEquals(!isLog4j, read("stderr").contains(GAP_WARNING), read("stderr"));
     receiver.verified();
+  }
+
+  @ParameterizedTest
+  @ValueSource(strings = {"masked", "queue"})
+  void aFollowedAppenderDecidesTheLoggersTheThresholdAndTheMasking(String name) throws Exception {
+    runJob(0, "-Dscenario=routes", ROUTES, "--logging.logdrive.follow=" + name);
+
+    assertEquals(List.of("step: apart", "step: card ****", "step: first"), steps());
+    assertFalse(receiver.json().toString().matches(".*(4111111111111111|5500000000000004).*"));
+    assertEquals("", read("stderr"));
+    receiver.verified();
+  }
+
+  @ParameterizedTest
+  @ValueSource(strings = {"CONSOLE", "FILE"})
+  void bootsOwnAppendersCanBeFollowed(String name) throws Exception {
+    variables.put("LOGGING_LOGDRIVE_FOLLOW", name);
+    runJob(0, "-Dscenario=routes", "--logging.structured.json.exclude=card", "--logging.level.twice=debug", "--logging.threshold.console=info");
+
+    List<String> lines = read(name.equals("FILE") ? "boot.log" : "stdout").lines().toList();
+    assertEquals(lines.stream().sorted().toList(), receiver.texts().stream().sorted().toList());
+    assertEquals(name.equals("FILE"), lines.toString().contains("step: debug"));
+    assertFalse(receiver.json().toString().contains("4111111111111111"));
+  }
+
+  @Test
+  void anUnknownAppenderStopsTheStart() throws Exception {
+    runJob(1, ROUTES, "--logging.logdrive.follow=CONSOLE");
+
+    assertTrue(output().contains("`CONSOLE` is not an appender") && output().contains("use audit or masked"), this::output);
+    assertNothingWasSent();
+  }
+
+  @Test
+  void oneWarningNamesAllDifferencesAndChangesNoRecord() throws Exception {
+    runJob(0, "-Dscenario=routes", ROUTES);
+
+    assertEquals(
+        "logdrive: the server's log differs from the application's own. "
+            + "It gets data that may be masked by masked, whose pattern has %replace. "
+            + "It lacks the loggers with additivity=\"false\": apart, audit. "
+            + "It gets levels that a threshold keeps from masked. "
+            + "To send what one appender writes, set logging.logdrive.follow to audit or masked. "
+            + "To accept the difference, set logging.logdrive.follow=none.\n",
+        read("stderr"));
+    assertEquals(List.of("step: card 5500000000000004", "step: debug", "step: first"), steps());
+  }
+
+  @ParameterizedTest
+  @ValueSource(
+      strings = {
+        "--logging.structured.format.console=",
+        "--logging.level.job=debug --logging.threshold.console=info --logging.threshold.file=info --logdrive.level=info",
+        "--logging.structured.json.exclude=card --logging.logdrive.follow=none"
+      })
+  void thereIsNoWarningUnlessADifferenceIsUnexpected(String arguments) throws Exception {
+    runJob(0, arguments.split(" "));
+
+    assertEquals("", read("stderr"));
+    assertEquals(List.of("step: first"), steps());
+  }
+
+  @Test
+  void anExcludedJsonMemberAndAnUnresolvedPlaceholderAreNamed() throws Exception {
+    runJob(0, "--logging.structured.json.exclude[0]=card", "--logdrive.redact=${SECRET_FIELDS}");
+
+    assertTrue(read("stderr").contains("whose format has logging.structured.json.exclude."), this::output);
+    assertTrue(read("stderr").contains("placeholder is used as plain text in logdrive.redact;"), this::output);
+  }
+
+  @Test
+  void aLaterContextDecidesUntilItIsClosed() throws Exception {
+    runJob(0, "-Dscenario=overruled");
+
+    assertEquals(List.of("step: first", "step: resumed", "step: resumed"), steps());
+    assertEquals(2, read("stderr").lines().filter(it -> it.contains("a process has one appender")).count(), this::output);
+  }
+
+  @Test
+  void anUnknownPropertyStopsTheStartOnlyIfTheAppenderWasAskedFor() throws Exception {
+    runJob(0, "--logdrive.enabled=true", "--logging.level.root=error");
+    assertTrue(output().contains("no appender is added, because of the property logdrive.enabled"), this::output);
+
+    runJob(1, "--logdrive.enabled=true", "--logging.logdrive.enabled=true");
+    assertTrue(output().contains("unknown option `enabled`"), this::output);
+    assertNothingWasSent();
+  }
+
+  @Test
+  void aDeclaredAppenderThatNoLoggerUsesDoesNotCount() throws Exception {
+    String name = FRAMEWORK + "-spring.xml";
+    String xml = Files.readString(Path.of("src/test/spring/service/src/main/resources/own-" + FRAMEWORK + ".xml"));
+    Path folder = Files.createDirectory(receiver.dir().resolve("classes"));
+    Files.writeString(folder.resolve(name), xml.replaceAll("<\\S+ ref=\"queue\"/>", "<!-- $0 -->"));
+    variables.put("LOGDRIVE_URL", receiver.url());
+
+    start("job.Job", "-Dloader.path=" + folder);
+    awaitExit(0);
+
+    assertEquals(List.of(), console());
+    assertEquals(List.of("step: first"), steps());
+  }
+
+  @Test
+  void aDeclaredAppenderNeedsNoUrlInSpringCloudsBootstrapContext() throws Exception {
+    boolean isLog4j = FRAMEWORK.equals("log4j2");
+    String log4j =
+        """
+        <Configuration>
+          <Appenders><Logdrive name="own" url="${spring:logdrive.url}"/></Appenders>
+          <Loggers><Root level="INFO"><AppenderRef ref="own"/></Root></Loggers>
+        </Configuration>
+        """;
+    String logback =
+        """
+        <configuration>
+          <springProperty name="url" source="logdrive.url"/>
+          <appender name="own" class="io.logdrive.logback.LogdriveAppender"><url>${url}</url></appender>
+          <root level="INFO"><appender-ref ref="own"/></root>
+        </configuration>
+        """;
+    Path file = Files.writeString(receiver.dir().resolve("own.xml"), isLog4j ? log4j : logback);
+    Files.writeString(receiver.dir().resolve("application.properties"), "logdrive.url=" + receiver.url());
+
+    start("job.Job", "-Dspring.cloud.bootstrap.enabled=true", "--logging.config=" + file);
+    awaitExit(0);
+
+    assertEquals(List.of("step: first"), steps());
   }
 
   @Test
@@ -318,7 +463,7 @@ class SpringBootIT {
     awaitExit(0);
 
     assertEquals(List.of("audited"), receiver.texts());
-    assertTrue(output().contains("logdrive adds no appender, because Audit.class"), this::output);
+    assertTrue(output().lines().anyMatch(it -> it.matches(".*WARN.*logdrive adds no appender, because Audit.class.*")), this::output);
   }
 
   @Test

@@ -6,6 +6,7 @@ import java.nio.file.StandardCopyOption;
 import java.util.concurrent.locks.LockSupport;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
+import org.slf4j.MDC;
 import org.springframework.boot.WebApplicationType;
 import org.springframework.boot.builder.SpringApplicationBuilder;
 import org.springframework.context.ConfigurableApplicationContext;
@@ -28,6 +29,19 @@ public class Job {
     String scenario = System.getProperty("scenario", "");
     if (scenario.equals("edit")) {
       logThroughEdit(Path.of(first.getEnvironment().getProperty("logging.config")));
+    } else if (scenario.equals("routes")) {
+      MDC.put("card", "4111111111111111");
+      LoggerFactory.getLogger("apart.child").info("step: apart");
+      LoggerFactory.getLogger("audit").info("step: audit");
+      LoggerFactory.getLogger("twice").debug("step: debug");
+      LoggerFactory.getLogger("twice").info("step: card {}", "5500000000000004");
+    } else if (scenario.equals("overruled")) {
+      for (String property : new String[] {"--logging.logdrive.enabled=false", "--logdrive.url=memory://"}) {
+        ConfigurableApplicationContext second = run(property);
+        LOG.info("step: overruled");
+        second.close();
+        LOG.info("step: resumed");
+      }
     } else if (scenario.equals("contexts")) {
       run().close();
       run().close();

@@ -1,0 +1,30 @@
+package io.logdrive.internal;
+
+import java.util.List;
+import java.util.Set;
+import java.util.regex.Matcher;
+import java.util.regex.Pattern;
+
+/** Reads a framework's live configuration, without running the application's filters or encoders. Not API. */
+public abstract class Routing {
+  /** The converters of Logback and Log4j that replace or omit text, and a message with a maximum width. */
+  private static final Pattern MASKING_CONVERTER =
+      Pattern.compile("%[-.\\d]*(replace|nopex|maxLen)|%[-\\d]*\\.-?\\d+(m|msg|message)\\b");
+
+  /** Returns the loggers that have a configuration of their own. */
+  public abstract List<LoggerRoutes> loggers();
+
+  /** Returns the names of the appenders that have an encoder or a layout, and may get events. */
+  public abstract Set<String> followable();
+
+  /** Returns whether events may reach an appender that no route shows. */
+  public final boolean hasOpaqueRoute() {
+    return loggers().stream().flatMap(logger -> logger.routes.stream()).anyMatch(route -> route.isOpaque);
+  }
+
+  /** Returns a clause that names a converter of the framework that may mask an event, or null. */
+  protected static String maskingConverter(String pattern) {
+    Matcher found = MASKING_CONVERTER.matcher(String.valueOf(pattern));
+    return found.find() ? "whose pattern has " + found.group() : null;
+  }
+}

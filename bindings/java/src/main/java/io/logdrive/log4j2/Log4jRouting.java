@@ -1,0 +1,166 @@
+package io.logdrive.log4j2;
+
+import io.logdrive.Severity;
+import io.logdrive.internal.LoggerRoutes;
+import io.logdrive.internal.Route;
+import io.logdrive.internal.Routing;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Set;
+import java.util.TreeSet;
+import org.apache.logging.log4j.Level;
+import org.apache.logging.log4j.core.Appender;
+import org.apache.logging.log4j.core.Filter;
+import org.apache.logging.log4j.core.Layout;
+import org.apache.logging.log4j.core.appender.AsyncAppender;
+import org.apache.logging.log4j.core.appender.FailoverAppender;
+import org.apache.logging.log4j.core.appender.rewrite.RewriteAppender;
+import org.apache.logging.log4j.core.appender.routing.RoutingAppender;
+import org.apache.logging.log4j.core.config.AppenderRef;
+import org.apache.logging.log4j.core.config.Configuration;
+import org.apache.logging.log4j.core.config.LoggerConfig;
+import org.apache.logging.log4j.core.filter.CompositeFilter;
+import org.apache.logging.log4j.core.filter.Filterable;
+import org.apache.logging.log4j.core.layout.PatternLayout;
+
+/** The routes of a Log4j configuration, as they were at one time. It serves the Spring Boot integration, and is not API. */
+public final class Log4jRouting extends Routing {
+  private final Configuration configuration;
+  private final List<LoggerRoutes> loggers = new ArrayList<>();
+
+  /** Reads the configuration, which need not have started. */
+  public Log4jRouting(Configuration configuration) {
+    this.configuration = configuration;
+    loggers.add(read(configuration.getRootLogger()));
+    for (LoggerConfig logger : configuration.getLoggers().values()) {
+      if (logger != configuration.getRootLogger()) {
+        loggers.add(read(logger));
+      }
+    }
+  }
+
+  @Override
+  public List<LoggerRoutes> loggers() {
+    return loggers;
+  }
+
+  @Override
+  public Set<String> followable() {
+    Set<String> names = new TreeSet<>();
+    if (hasOpaqueRoute()) {
+      names.addAll(configuration.getAppenders().keySet());
+    }
+    for (LoggerRoutes logger : loggers) {
+      logger.routes.forEach(route -> names.add(route.appender()));
+    }
+
+    names.removeIf(name -> !isFollowable(configuration.getAppender(name)));
+    return names;
+  }
+
+  private static boolean isFollowable(Appender appender) {
+    return appender instanceof Filterable && appender.getLayout() != null && !(appender instanceof LogdriveAppender);
+  }
+
+  /**
+   * Passes the events of a followable appender to {@code follower}.
+   *
+   * @return an action that ends this
+   */
+  public Runnable follow(String name, LogdriveAppender follower) {
+    FollowingFilter filter = new FollowingFilter(configuration, loggers, name, follower);
+    filter.install();
+    return filter::remove;
+  }
+
+  private LoggerRoutes read(LoggerConfig logger) {
+    LoggerRoutes found = new LoggerRoutes(logger.getName());
+    for (Severity severity : Severity.values()) {
+      if (level(severity).isMoreSpecificThan(logger.getLevel())) {
+        found.enabled.add(severity);
+      }
+    }
+
+    for (LoggerConfig each = logger; each != null && found.nonAdditive == null; each = each.getParent()) {
+      for (Appender appender : each.getAppenders().values()) {
+        addRoutes(appender, readReference(each, appender), found.routes);
+      }
+      if (!each.isAdditive() && each != configuration.getRootLogger()) {
+        found.nonAdditive = each.getName();
+      }
+    }
+    return found;
+  }
+
+  private static Route readReference(LoggerConfig logger, Appender appender) {
+    Route route = new Route();
+    for (AppenderRef reference : logger.getAppenderRefs()) {
+      if (reference.getRef().equals(appender.getName())) {
+        route.severities.removeIf(severity -> !Dispatch.passes(reference, level(severity)));
+        route.severities.removeIf(severity -> isDenied(reference.getFilter(), severity, route));
+      }
+    }
+    return route;
+  }
+
+  private void addRoutes(Appender appender, Route start, List<Route> routes) {
+    if (appender == null || appender instanceof LogdriveAppender || start.names.contains(appender.getName())) {
+      return;
+    }
+
+    Route route = start.to(appender.getName());
+    if (appender instanceof Filterable) {
+      route.severities.removeIf(severity -> isDenied(((Filterable) appender).getFilter(), severity, route));
+    }
+
+    if (appender instanceof AsyncAppender) {
+      for (String name : ((AsyncAppender) appender).getAppenderRefStrings()) {
+        addRoutes(configuration.getAppender(name), route, routes);
+      }
+    } else {
+      route.isOpaque = appender.getLayout() == null;
+      route.masking = () -> masking(appender);
+      routes.add(route);
+    }
+  }
+
+  /** Asks the filters up to the first that reads more than the level, which it notes in the route. */
+  private static boolean isDenied(Filter chain, Severity severity, Route route) {
+    if (chain == null) {
+      return false;
+    }
+
+    Filter[] filters = chain instanceof CompositeFilter ? ((CompositeFilter) chain).getFiltersArray() : new Filter[] {chain};
+    for (Filter filter : filters) {
+      if (!Dispatch.readsOnlyLevel(filter)) {
+        route.filter = filter.getClass().getName();
+        return false;
+      }
+
+      Filter.Result result = Dispatch.decide(filter, level(severity));
+      if (result != Filter.Result.NEUTRAL) {
+        return result == Filter.Result.DENY;
+      }
+    }
+    return false;
+  }
+
+  private String masking(Appender appender) {
+    if (appender instanceof RewriteAppender || appender instanceof RoutingAppender || appender instanceof FailoverAppender) {
+      return "which is a " + appender.getClass().getSimpleName();
+    }
+
+    Layout<?> layout = appender.getLayout();
+    String foreignCode = Plugins.foreignCode(layout, configuration);
+    if (layout == null || foreignCode != null) {
+      return foreignCode;
+    }
+
+    PatternLayout pattern = (PatternLayout) layout;
+    return Patterns.mayReplace(pattern, configuration) ? "whose layout has <Replace>" : maskingConverter(pattern.getConversionPattern());
+  }
+
+  private static Level level(Severity severity) {
+    return Level.valueOf(severity.name());
+  }
+}

@@ -1,0 +1,81 @@
+package io.logdrive.logback;
+
+import ch.qos.logback.classic.LoggerContext;
+import ch.qos.logback.classic.spi.ILoggingEvent;
+import ch.qos.logback.core.Appender;
+import ch.qos.logback.core.filter.Filter;
+import ch.qos.logback.core.spi.FilterReply;
+import io.logdrive.internal.Duplicates;
+import java.util.ArrayList;
+import java.util.List;
+
+/**
+ * Copies the events that another appender accepts. It is that appender's first filter, because an ACCEPT skips
+ * the later ones. It asks the others itself and returns their decision, so each still sees an event once.
+ */
+final class FollowingFilter extends Filter<ILoggingEvent> {
+  private final Appender<ILoggingEvent> followed;
+  private final LogdriveAppender follower;
+  private final Dispatch dispatch;
+  private final Duplicates duplicates = new Duplicates();
+  /** Logback runs the chain only as a whole, with this filter in it. */
+  private final ThreadLocal<Boolean> isAsking = new ThreadLocal<>();
+  /** False while the chain may lack some of the other filters. */
+  private volatile boolean isInstalled;
+
+  FollowingFilter(LoggerContext context, Appender<ILoggingEvent> followed, LogdriveAppender follower) {
+    this.followed = followed;
+    this.follower = follower;
+    dispatch = new Dispatch(context, follower);
+  }
+
+  void install() {
+    List<Filter<ILoggingEvent>> filters = new ArrayList<>(followed.getCopyOfAttachedFiltersList());
+    filters.add(0, this);
+    setFilters(filters);
+    isInstalled = true;
+  }
+
+  void remove() {
+    isInstalled = false;
+
+    List<Filter<ILoggingEvent>> filters = new ArrayList<>(followed.getCopyOfAttachedFiltersList());
+    if (filters.remove(this)) {
+      setFilters(filters);
+    } else {
+      follower.warn("nothing was sent after the application cleared the filters of '" + followed.getName() + "'");
+    }
+  }
+
+  private void setFilters(List<Filter<ILoggingEvent>> filters) {
+    followed.clearAllFilters();
+    for (Filter<ILoggingEvent> filter : filters) {
+      followed.addFilter(filter);
+    }
+  }
+
+  @Override
+  public FilterReply decide(ILoggingEvent event) {
+    if (!isInstalled || Boolean.TRUE.equals(isAsking.get())) {
+      return FilterReply.NEUTRAL;
+    }
+    if (isDenied(event)) {
+      return FilterReply.DENY;
+    }
+
+    int copies = dispatch.copies(event.getLoggerName(), followed);
+    if (copies < 2 || duplicates.isFirst(event, copies)) {
+      follower.doAppend(event);
+    }
+    return FilterReply.ACCEPT;
+  }
+
+  private boolean isDenied(ILoggingEvent event) {
+    isAsking.set(true);
+    try {
+      return followed.getFilterChainDecision(event) == FilterReply.DENY;
+    } finally {
+      isAsking.set(false);
+    }
+  }
+}
