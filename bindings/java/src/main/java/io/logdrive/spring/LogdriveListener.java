@@ -14,7 +14,6 @@ import org.springframework.boot.context.event.ApplicationFailedEvent;
 import org.springframework.boot.context.event.SpringApplicationEvent;
 import org.springframework.boot.context.logging.LoggingApplicationListener;
 import org.springframework.boot.logging.LogLevel;
-import org.springframework.boot.logging.LoggerConfiguration;
 import org.springframework.boot.logging.LoggingSystem;
 import org.springframework.context.ApplicationListener;
 import org.springframework.context.ConfigurableApplicationContext;
@@ -198,8 +197,10 @@ public final class LogdriveListener implements ApplicationListener<SpringApplica
   private static boolean hidesWarnings() {
     try {
       LoggingSystem system = LoggingSystem.get(LogdriveListener.class.getClassLoader());
-      LoggerConfiguration root = system.getLoggerConfiguration(LoggingSystem.ROOT_LOGGER_NAME);
-      return root != null && root.getEffectiveLevel().compareTo(LogLevel.WARN) > 0;
+      // With Log4j, Boot does not find the root logger by its name.
+      return system.getLoggerConfigurations().stream()
+          .filter(logger -> logger.getName().equals(LoggingSystem.ROOT_LOGGER_NAME))
+          .anyMatch(root -> root.getEffectiveLevel().compareTo(LogLevel.WARN) > 0);
     } catch (RuntimeException unknownLevel) {
       return true;
     }
