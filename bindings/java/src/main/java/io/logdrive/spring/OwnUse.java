@@ -6,6 +6,7 @@ import java.nio.charset.StandardCharsets;
 import java.util.Arrays;
 import java.util.LinkedHashSet;
 import java.util.Set;
+import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 import org.springframework.boot.SpringApplication;
 import org.springframework.core.io.Resource;
@@ -19,15 +20,20 @@ import org.springframework.util.StreamUtils;
  * topic, such as one for audit records, must then not get the application's whole log.
  *
  * <p>Such a client may open at any later time, so this searches the packages that a component scan reads by
- * default. Of the appenders, only that of an access log starts too late for {@link Attachment#ownAppenders}.
+ * default. Of the appenders, only those of an access log, a SiftingAppender or a Routing start too late for
+ * {@link Attachment#ownAppenders}.
  */
 final class OwnUse {
-  private static final String[] FILES = {"logback-access-spring.xml", "logback-access.xml"};
+  private static final String[] FILES = {
+    "logback-spring.xml", "logback.xml", "logback-access-spring.xml", "logback-access.xml", "log4j2-spring.xml", "log4j2.xml"
+  };
 
   private static final Pattern XML_COMMENT = Pattern.compile("<!--.*?-->", Pattern.DOTALL);
+  /** An element whose appenders are created at their first record. */
+  private static final Pattern TEMPLATE = Pattern.compile("(?is)<(sift|Routes)[\\s>].*?</\\1>");
   /** A class's reference to one that opens a client, or an appender in XML. */
   private static final Pattern OPENS_CLIENT =
-      Pattern.compile("io/logdrive/(Logdrive(?!Exception)|jul/|log4j2/|logback/)|class=.io\\.logdrive\\.");
+      Pattern.compile("io/logdrive/(Logdrive(?!Exception)|jul/|log4j2/|logback/)|class=.io\\.logdrive\\.|<Logdrive\\s");
   /** A placeholder, a lookup of Log4j, or a {@code springProperty} of Logback. */
   private static final Pattern REFERENCE = Pattern.compile("(\\$\\{(spring:)?|source=.)logdrive\\.url");
 
@@ -90,6 +96,9 @@ final class OwnUse {
 
     if (Arrays.asList(FILES).contains(file.getFilename())) {
       text = XML_COMMENT.matcher(text).replaceAll("");
+      if (!file.getFilename().startsWith("logback-access") && !hasAppenderInTemplate(text)) {
+        return;
+      }
     }
 
     if (OPENS_CLIENT.matcher(text).find()) {
@@ -98,6 +107,16 @@ final class OwnUse {
     boolean asksEnvironment = hasConstant(text, "logdrive.url") && text.contains("springframework/core/env/Environment");
     boolean bindsPrefix = hasConstant(text, "logdrive") && text.contains("/ConfigurationProperties;");
     readsProperty |= asksEnvironment || bindsPrefix || REFERENCE.matcher(text).find();
+  }
+
+  private static boolean hasAppenderInTemplate(String xml) {
+    Matcher template = TEMPLATE.matcher(xml);
+    while (template.find()) {
+      if (OPENS_CLIENT.matcher(template.group()).find()) {
+        return true;
+      }
+    }
+    return false;
   }
 
   /** In a class file, a string follows its length. */

@@ -348,6 +348,38 @@ class SpringBootIT {
   }
 
   @Test
+  void anAppenderThatIsCreatedAtItsFirstRecordCounts() throws Exception {
+    String log4j =
+        """
+        <Configuration>
+          <Appenders>
+            <Routing name="tenants"><Routes pattern="one"><Route><Logdrive name="own"/></Route></Routes></Routing>
+          </Appenders>
+          <Loggers><Logger name="unused"><AppenderRef ref="tenants"/></Logger><Root level="INFO"/></Loggers>
+        </Configuration>
+        """;
+    String logback =
+        """
+        <configuration>
+          <appender name="tenants" class="ch.qos.logback.classic.sift.SiftingAppender">
+            <discriminator><key>tenant</key><defaultValue>one</defaultValue></discriminator>
+            <sift><appender name="own" class="io.logdrive.logback.LogdriveAppender"/></sift>
+          </appender>
+          <logger name="unused"><appender-ref ref="tenants"/></logger>
+          <root level="INFO"/>
+        </configuration>
+        """;
+    Path folder = Files.createDirectory(receiver.dir().resolve("classes"));
+    Files.writeString(folder.resolve(FRAMEWORK + "-spring.xml"), FRAMEWORK.equals("log4j2") ? log4j : logback);
+    variables.put("LOGDRIVE_URL", receiver.url());
+
+    start("job.Job", "-Dloader.path=" + folder);
+    awaitExit(0);
+
+    assertNothingWasSent();
+  }
+
+  @Test
   void aDeclaredAppenderNeedsNoUrlInSpringCloudsBootstrapContext() throws Exception {
     boolean isLog4j = FRAMEWORK.equals("log4j2");
     String log4j =
