@@ -72,14 +72,21 @@ sidecar:
 # The StatefulSet, at receivers://RELEASE.NAMESPACE.svc:9092. It meets the `restricted` level.
 receiver:
   enabled: true
+  # Makes them relays, which keep records on their volumes until this destination has them, such as
+  # kafka://broker:9092/shop or otlp://collector:4318. Client options go in the URL. Records keep
+  # their topics; the one in a Kafka URL is for the verifier. The default `watermarks.topic` is
+  # RELEASE-watermarks.
+  forward: ""
   # After scaling down, the removed receivers' records are missing for `verify.since`.
+  # Scale relays down only while they have no backlog.
   replicas: 3
   # Kubernetes does not let an upgrade change the volumes of a StatefulSet.
   storage: 50Gi
   storageClassName: ""
   # An existing ReadWriteMany claim for all receivers, instead of a volume each.
   sharedClaim: ""
-  # Retention per receiver. The default size is 80% of `storage`.
+  # Retention per receiver. The default size is 80% of `storage`. For a relay, that size is the
+  # quota of its spool.
   keep: 7d
   keepBytes: ""
   compress: true
@@ -108,14 +115,17 @@ verify:
   since: 1h
   # Long enough for a sidecar's restart, and for the attribute cache of NFS.
   until: 3m
-  # What to read. The default is the sidecar's Kafka topic, or else this release's receivers.
+  # What to read. The default is the Kafka topics of the relays or of the sidecar, or else this
+  # release's receivers.
   urls: []
+  # With relays to Kafka, the services' topics besides the one in `receiver.forward`.
+  topics: []
   # With `receiver.sharedClaim`, after scaling the receivers down: their earlier number.
   directories: 0
   # Further flags of `logdrive verify`.
   extraArgs: []
-  # Without `urls`, it connects to Kafka, or to receivers with TLS, as the sidecar does. An option
-  # here overrides the sidecar's, "" removes it, and a list that is not empty replaces the sidecar's.
+  # Without `urls`, it connects to Kafka, or to receivers with TLS, as the relays or the sidecar do.
+  # An option here overrides theirs, "" removes it, and a list that is not empty replaces theirs.
   options: {}
   env: []
   envFrom: []

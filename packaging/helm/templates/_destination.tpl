@@ -21,17 +21,18 @@
 {{/* Not empty if the receivers have a reader. */}}
 {{- define "logdrive.hasReader" -}}
 {{- $isOld := include "logdrive.hasOldImage" . }}
-{{- $isRelay := include "logdrive.hasFlag" (list .Values.receiver "--forward") }}
+{{- $isRelay := include "logdrive.hasRelays" . }}
 {{- if and .Values.receiver.enabled (include "logdrive.isOn" .Values.verify.enabled) (not (or $isOld $isRelay)) }}true{{ end }}
 {{- end }}
 
-{{/* `urls`, `directories`, `kafka` or `receivers`. It is empty if there is no verifier. */}}
+{{/* `urls`, `directories`, `receivers`, `kafka` (the sidecar's), `relays` (their Kafka), or empty without a verifier. */}}
 {{- define "logdrive.verify.source" -}}
 {{- $isKafka := hasPrefix "kafka" (.Values.sidecar.to | default "") }}
 {{- if not (include "logdrive.isOn" .Values.verify.enabled) }}
 {{- else if .Values.verify.urls }}urls
-{{- else if and .Values.receiver.enabled .Values.receiver.sharedClaim }}directories
+{{- else if and .Values.receiver.enabled .Values.receiver.sharedClaim (not (include "logdrive.hasRelays" .)) }}directories
 {{- else if include "logdrive.hasOldImage" . }}
+{{- else if include "logdrive.relay.usesKafka" . }}relays
 {{- else if and .Values.sidecar.enabled $isKafka (not (include "logdrive.sidecar.usesReceivers" .)) }}kafka
 {{- else if and (include "logdrive.hasReader" .) (int .Values.receiver.replicas) }}receivers
 {{- end }}
@@ -91,7 +92,8 @@
 {{- range .Values.verify.urls }}
 {{- $parameters := include "logdrive.query" . | fromJson }}
 {{- if hasPrefix "kafka" . }}
-{{- $parameters = merge $parameters (dict "watermarks.topic" $.Values.sidecar.watermarksTopic) }}
+{{- $watermarks := $.Values.sidecar.watermarksTopic | default (include "logdrive.relay.watermarksTopic" $) }}
+{{- $parameters = merge $parameters (dict "watermarks.topic" $watermarks) }}
 {{- end }}
 - {{ include "logdrive.url" (list . $parameters $options) | quote }}
 {{- end }}
@@ -99,6 +101,8 @@
 {{- range until (int (max .Values.receiver.replicas .Values.verify.directories)) }}
 - /var/lib/logdrive/{{ $.Release.Name }}-receiver-{{ . }}
 {{- end }}
+{{- else if eq $source "relays" }}
+{{- include "logdrive.relay.readerUrls" . }}
 {{- else if eq $source "kafka" }}
 {{- $parameters := include "logdrive.sidecar.parameters" . | fromJson }}
 - {{ include "logdrive.url" (list .Values.sidecar.to $parameters $options) | quote }}
@@ -107,30 +111,30 @@
 {{- end }}
 {{- end }}
 
-{{/* The values of `verify` as JSON, with the sidecar's credentials and certificates if it needs them. */}}
+{{/* The values of `verify` as JSON, with the writer's credentials and certificates if it needs them. */}}
 {{- define "logdrive.verify.values" -}}
 {{- $values := deepCopy .Values.verify }}
-{{- $sidecar := .Values.sidecar }}
 {{- $source := include "logdrive.verify.source" . }}
-{{- $isKafka := eq $source "kafka" }}
+{{- $writer := ternary .Values.receiver .Values.sidecar (eq $source "relays") }}
+{{- $isKafka := eq $source "kafka" "relays" }}
 {{- if or $isKafka (and (eq $source "receivers") (hasSuffix "+tls" (include "logdrive.receivers.scheme" .))) }}
 {{- $env := list }}
-{{- range $sidecar.env }}
+{{- range $writer.env }}
 {{- if or $isKafka (not (hasPrefix "LOGDRIVE_SASL_" .name)) }}{{ $env = append $env . }}{{ end }}
 {{- end }}
 {{- $volumes := list }}
 {{- $mounts := list }}
-{{- range $volume := $sidecar.extraVolumes }}
+{{- range $volume := $writer.extraVolumes }}
 {{- if or .secret .configMap .projected .csi }}
 {{- $volumes = append $volumes . }}
-{{- range $sidecar.extraVolumeMounts }}
+{{- range $writer.extraVolumeMounts }}
 {{- if eq .name $volume.name }}{{ $mounts = append $mounts . }}{{ end }}
 {{- end }}
 {{- end }}
 {{- end }}
 {{- $inherited := dict "env" $env "extraVolumes" $volumes "extraVolumeMounts" $mounts }}
 {{- if $isKafka }}
-{{- $inherited = merge $inherited (deepCopy (pick $sidecar "envFrom" "serviceAccount")) }}
+{{- $inherited = merge $inherited (deepCopy (pick $writer "envFrom" "serviceAccount")) }}
 {{- end }}
 {{- $values = merge $values $inherited }}
 {{- end }}

@@ -22,6 +22,11 @@
 {{- end }}
 {{- end }}
 
+{{/* The topic in a URL's path, if it has one. */}}
+{{- define "logdrive.topic" -}}
+{{- (splitn "/" 4 (splitn "?" 2 .)._0)._3 | default "" }}
+{{- end }}
+
 {{/* The parameters of a URL as JSON, still escaped. */}}
 {{- define "logdrive.query" -}}
 {{- $parameters := dict }}

@@ -4,7 +4,10 @@
 {{- if and (has "writer" $users) (include "logdrive.hasFlag" (list .Values.receiver "--sasl-users")) }}
 {{- fail "auth.writers conflicts with --sasl-users in receiver.extraArgs: put those users in auth.writerSecret" }}
 {{- end }}
-{{- $hasAccount := (.Values.receiver.serviceAccount).annotations }}
+{{- if and .Values.receiver.forward (include "logdrive.hasFlag" (list .Values.receiver "--forward" "--forward-ack" "--compress")) }}
+{{- fail "receiver.forward conflicts with --forward, --forward-ack and --compress: remove those from receiver.extraArgs" }}
+{{- end }}
+{{- $hasAccount := or (.Values.receiver.serviceAccount).annotations .Values.receiver.forward }}
 {{- if $hasAccount }}
 {{ include "logdrive.serviceAccount" $context }}
 ---
@@ -74,12 +77,18 @@ spec:
             - --listen={{ .Values.listenAddress }}:9092
             # A volume's root may be world-writable, which a receiver refuses.
             - --dir=/var/lib/logdrive/{{ if .Values.receiver.sharedClaim }}$(POD_NAME){{ else }}data{{ end }}
+            {{- if .Values.receiver.forward }}
+            - {{ printf "--forward=%s" (include "logdrive.relay.url" .) | quote }}
+            # In an outage, a relay stays ready and takes the backlog, which a pod could not keep.
+            - --forward-ack=stored
+            {{- else if not (include "logdrive.hasRelays" .) }}
             # Acknowledged records survive the failure of the node.
             - --sync=100ms
             - --keep={{ include "logdrive.text" .Values.receiver.keep }}
             - --keep-bytes={{ include "logdrive.keepBytes" .Values.receiver }}
+            {{- end }}
             - --metrics={{ .Values.listenAddress }}:9598
-            {{- if and (include "logdrive.isOn" .Values.receiver.compress) (not (include "logdrive.hasFlag" (list .Values.receiver "--compress" "--forward"))) }}
+            {{- if and (include "logdrive.isOn" .Values.receiver.compress) (not (include "logdrive.hasRelays" .)) (not (include "logdrive.hasFlag" (list .Values.receiver "--compress"))) }}
             - --compress
             {{- end }}
             {{- if has "reader" $users }}

@@ -6,7 +6,7 @@
 {{- fail "the sidecar has no destination: set sidecar.to, or enable the receivers" }}
 {{- end }}
 {{- if and $values.watermarksTopic (not (hasPrefix "kafka" ($values.to | default ""))) }}
-{{- fail "sidecar.watermarksTopic needs a kafka:// URL in sidecar.to; receivers need no such topic" }}
+{{- fail "sidecar.watermarksTopic needs a kafka:// URL in sidecar.to; receivers need no such topic, and relays take it in receiver.forward" }}
 {{- end }}
 {{- $receivers := printf "%s://%s.%s.svc:9092/pods" (include "logdrive.receivers.scheme" .) .Release.Name .Release.Namespace }}
 {{- $logsIn := and (.Values.auth).writers (include "logdrive.sidecar.usesReceivers" .) }}

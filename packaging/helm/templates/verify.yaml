@@ -2,7 +2,7 @@
 {{- if $source }}
 {{- $values := include "logdrive.verify.values" . | fromJson }}
 {{- $context := dict "root" . "component" "verify" "values" $values }}
-{{- $hasAccount := or ($values.serviceAccount).annotations (eq $source "kafka" "urls") }}
+{{- $hasAccount := or ($values.serviceAccount).annotations (eq $source "kafka" "relays" "urls") }}
 {{- if $hasAccount }}
 {{ include "logdrive.serviceAccount" $context }}
 ---

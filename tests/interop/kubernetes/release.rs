@@ -258,7 +258,77 @@ fn a_release_upgrades_alike_with_reused_values_and_keeps_its_password() {
             cluster.run("helm uninstall logs -n monitoring");
         }
     }
+}
 
-    let error = install(&cluster, "--set receiver.replica=5").unwrap_err();
-    assert!(error.contains("'replica' not allowed"), "{error}");
+#[test]
+fn the_notes_name_unknown_values() {
+    let cluster = Cluster::start();
+    let notes = install(&cluster, "--set global.team=a,sidecar.podLabels.team=a").unwrap();
+    assert!(!notes.contains("unknown values"), "{notes}");
+
+    let keys =
+        ["fullnameOverride", "image.pullPolicy", "receiver.replica", "verify.serviceAccount.name"];
+    let notes = install(&cluster, &keys.map(|key| format!("--set {key}=5")).join(" ")).unwrap();
+    assert!(notes.contains(&format!("unknown values: {}.", keys.join(", "))), "{notes}");
+
+    let error = install(&cluster, "--set receiver.replicas=many").unwrap_err();
+    assert!(error.contains("/receiver/replicas"), "{error}");
+}
+
+#[test]
+fn one_value_makes_relays_and_the_verifier_reads_their_kafka() {
+    let mut kafka = Peer::kafka("kafka-4", 1, &[LONG_SESSION]);
+    let cluster = Cluster::start();
+    let value = format!("--set receiver.forward=kafka://{}/shop", kafka.bootstrap);
+    let notes = install(&cluster, &value).unwrap();
+    let topics = ["shop", "pods", "logs-watermarks"];
+    assert!(notes.contains(&topics.join(", ")), "{notes}");
+    for topic in topics {
+        kafka.execute(&format!("create {topic} 1 1"));
+    }
+
+    Fleet::start(&cluster, 3).verify();
+    assert_eq!(consume(&kafka.bootstrap, "pods").len(), 1);
+}
+
+#[test]
+fn the_verifier_gets_the_login_and_the_topics_of_the_relays() {
+    let cluster = Cluster::start();
+    let receiver = json!({
+        "forward": "kafka+tls://a,b/shop?tls.ca_file=/kafka/ca&watermarks.topic=w&spool.sync=1s",
+        "env": [{"name": "LOGDRIVE_SASL_USERNAME", "value": "relay"}],
+        "envFrom": [{"secretRef": {"name": "kafka"}}],
+        "extraVolumes": [{"name": "kafka", "secret": {"secretName": "kafka"}}],
+        "extraVolumeMounts": [{"name": "kafka", "mountPath": "/kafka"}],
+        "sharedClaim": "logs",
+    });
+    write_values(&cluster, &json!({"receiver": receiver, "verify": {"topics": ["cart", "shop"]}}));
+    install(&cluster, "-f values.json").unwrap();
+
+    let relay = pod_template(&cluster, RECEIVER).to_string();
+    assert!(relay.contains("?spool.bytes_max=40960MiB&spool.sync=1s&"), "{relay}");
+
+    let verifier = &pod_template(&cluster, VERIFY)["spec"]["containers"][0];
+    let url = |it| json!(format!("kafka+tls://a,b/{it}?tls.ca_file=/kafka/ca&watermarks.topic=w"));
+    let urls = ["shop", "cart", "pods"].map(url);
+    assert!(verifier["args"].as_array().unwrap().ends_with(&urls), "{verifier}");
+    assert_eq!(verifier["env"][1], receiver["env"][0]);
+    assert_eq!(verifier["envFrom"], receiver["envFrom"]);
+    assert_eq!(verifier["volumeMounts"], receiver["extraVolumeMounts"]);
+}
+
+#[test]
+fn relays_keep_records_until_their_otlp_server_is_up() {
+    let cluster = Cluster::start();
+    let server = reserved_address().to_string();
+    let values = format!("--set receiver.forward=otlp://{server},receiver.storage=2000Gi");
+    let notes = install(&cluster, &values).unwrap();
+    assert!(notes.contains("no verifier"), "{notes}");
+    let relay = pod_template(&cluster, RECEIVER).to_string();
+    assert!(relay.contains("?spool.bytes_max=1TiB&spool.sync=batch"), "{relay}");
+
+    let _fleet = Fleet::start(&cluster, 3);
+    let mut collector = Host::new();
+    collector.start(&["--otlp", &server]);
+    assert_eq!(collector.texts(1), ["line"]);
 }
