@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
 use crate::Host;
-use crate::support::{inspect_spool, reserved_address, wait};
+use crate::support::{inspect_spool, is_ready, logdrive, reserved_address, wait};
 
 /// Runs a program with this name that logs a line without a receiver, and kills it.
 fn log_and_die(host: &Host, name: &str, spool: Option<PathBuf>) {
@@ -39,6 +39,73 @@ fn sidecar_delivers_orphaned_spools_of_other_programs() {
         host.env.slots(&host.env.file("orders")).is_empty() && sidecars == 1
     });
     host.stop();
+}
+
+/// Starts a sidecar without sources that drains at exit, with its log in the file `log`.
+fn start_draining(host: &mut Host, deadline: &str) {
+    let metrics = reserved_address();
+    let mut command = host.command(&["--drain-on-exit", "--metrics", &metrics.to_string()]);
+    command.env("LOGDRIVE_CLOSE_DEADLINE", deadline);
+    command.stderr(std::fs::File::create(host.env.file("log")).unwrap());
+    host.sidecar = Some(command.spawn().unwrap());
+    wait::until("it handles signals", || is_ready(metrics).is_some());
+}
+
+fn sidecar_log(host: &Host) -> String {
+    std::fs::read_to_string(host.env.file("log")).unwrap()
+}
+
+fn exit_code(host: &mut Host) -> Option<i32> {
+    host.sidecar.take().unwrap().wait().unwrap().code()
+}
+
+#[test]
+fn drain_on_exit_delivers_orphans_and_their_ends_after_an_outage() {
+    let mut host = Host::new();
+    host.receiver = None;
+    start_draining(&mut host, "1m");
+    // More programs than it recovers at a time, and one with its own name.
+    let names = ["a", "b", "c", "d", "e", "f", "g", "h", "i", "sidecar"];
+    for name in names {
+        log_and_die(&host, name, Some(host.env.file(name)));
+    }
+
+    host.signal("TERM");
+    wait::until("it has adopted a spool", || sidecar_log(&host).contains("recovered 1 waiting"));
+    host.start_receiver();
+    assert_eq!(exit_code(&mut host), Some(0), "{}", sidecar_log(&host));
+
+    let mut texts = host.texts(0);
+    texts.sort();
+    assert_eq!(texts, names.map(|name| format!("of {name}")));
+    let verdict = logdrive(&["verify", "--strict", host.env.receiver_dir(0).to_str().unwrap()]);
+    assert!(verdict.status.success(), "{}", String::from_utf8_lossy(&verdict.stdout));
+}
+
+#[test]
+fn drain_on_exit_fails_if_an_orphan_remains() {
+    let mut host = Host::new();
+    host.receiver = None;
+    log_and_die(&host, "shop", None);
+    start_draining(&mut host, "300ms");
+
+    host.signal("TERM");
+    assert_eq!(exit_code(&mut host), Some(1));
+    let log = sidecar_log(&host);
+    assert!(log.contains("cannot deliver 1 record of shop"), "{log}");
+}
+
+#[test]
+fn drain_on_exit_warns_of_orphans_for_another_destination() {
+    let mut host = Host::new();
+    host.receiver = None;
+    log_and_die(&host, "shop", None);
+    host.address = reserved_address();
+    start_draining(&mut host, "1m");
+
+    host.stop();
+    let log = sidecar_log(&host);
+    assert!(log.contains("leaving 1 record of shop for another destination"), "{log}");
 }
 
 #[test]

@@ -14,6 +14,7 @@ use crate::storage::slots::{FoundSlot, Owner};
 
 use crate::tools::cli::commands::drain::report::{Attempt, Attempts};
 use crate::tools::cli::commands::drain::{Arguments, Job, deliver, plan, report};
+use crate::tools::cli::finder;
 use crate::tools::cli::summary::Summary;
 
 /// How long the destinations get to take the loss reports. They are often the reason to give up.
@@ -97,7 +98,7 @@ pub(super) fn run(
 
 /// Returns the number of records that `slot` had, or `None` if it stays.
 fn remove(slot: &FoundSlot, attempts: &mut Attempts) -> Option<u64> {
-    let records = report::records_in(slot);
+    let records = finder::records_in(slot);
     match discard::remove(slot) {
         Ok(()) => Some(records),
         Err(error) => {

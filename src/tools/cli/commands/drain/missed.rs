@@ -50,7 +50,7 @@ pub(super) fn report(
     }
 
     for slot in others.values() {
-        let records = report::records_in(slot);
+        let records = finder::records_in(slot);
         if records == 0 && !slot.has_missing_files() {
             continue;
         }

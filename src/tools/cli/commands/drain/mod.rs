@@ -149,7 +149,7 @@ impl Arguments {
         }
 
         let orphans = selected.iter().filter(|slot| slot.owner == Owner::Dead);
-        let with_records = orphans.filter(|slot| report::records_in(slot) > 0);
+        let with_records = orphans.filter(|slot| finder::records_in(slot) > 0);
         let mut names = BTreeSet::from_iter(with_records.map(|slot| slot.name.clone()));
         match names.len() {
             0 => Some(name),

@@ -36,12 +36,6 @@ pub(super) struct Remaining {
     pub(super) running_records: u64,
 }
 
-/// Returns the number of records in the spool, and in the rings if their owner is dead.
-pub(super) fn records_in(slot: &FoundSlot) -> u64 {
-    let view = inspect::spool::read(&slot.spool_dir, slot.instance).unwrap_or_default();
-    view.records + slot.records_in_arena().unwrap_or(0)
-}
-
 /// Warns of the `slots` whose rings are gone or may be stale, and returns the number of the
 /// former. `to` is where they are redirected.
 pub(super) fn lost_rings(slots: &[FoundSlot], to: Option<&Destination>) -> u64 {
@@ -67,7 +61,7 @@ pub(super) fn remaining(slots: &[FoundSlot], attempts: &Attempts) -> Remaining {
         let place = finder::shown(&slot.spool_dir);
         match &slot.owner {
             Owner::Alive => {
-                let records = records_in(slot);
+                let records = finder::records_in(slot);
                 remaining.running_records += records;
                 let pid = slot.owner_name.as_deref().and_then(|owner| owner.split(' ').next());
                 let pid = pid.unwrap_or("-");

@@ -52,8 +52,9 @@ pub(crate) struct Arguments {
     /// With --check, skip the secrets, certificates, spool and output files, as in a CI job.
     #[arg(long, requires = "check")]
     pub config_only: bool,
-    /// At shutdown, read every file to its end, including an unterminated last line, for up to
-    /// close.deadline. Use this where there is no next run, as in a pod.
+    /// At shutdown, read every file to its end, including an unterminated last line, and deliver
+    /// the orphaned spools, for up to close.deadline. Use this where there is no next run, as in a
+    /// pod. With --to, the sidecar then needs no source.
     #[arg(long)]
     pub drain_on_exit: bool,
     /// Serve /metrics, /live, /ready and a status page on IP:PORT.

@@ -62,8 +62,11 @@ pub(super) fn run(setup: Setup, arguments: &Arguments) -> Result<Outcome, Box<dy
         }
     }
 
+    if arguments.drain_on_exit {
+        return Ok(orphans.drain(running));
+    }
     orphans.stop();
-    Ok(running.stop(arguments.drain_on_exit))
+    Ok(running.stop(false))
 }
 
 /// Reloads the configuration, and logs the result unless it is the `previous` refusal.

@@ -2,28 +2,35 @@
 //!
 //! A spool is recovered if it has the same destination as a pipeline and no live process has its
 //! name. The sidecar starts a client under that name, which adopts the spool, and closes it when
-//! everything is delivered.
+//! everything is delivered. With `--drain-on-exit`, no program will restart, so the exit waits for
+//! all such spools.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::error::Error;
 use std::path::{Path, PathBuf};
+use std::thread;
 use std::time::Duration;
 
 use crate::config::{Adopter, Settings};
 use crate::primitives::clock::Clock;
 use crate::primitives::ids::Moment;
+use crate::primitives::plural::counted;
 use crate::storage::slots;
 use crate::storage::slots::{FoundSlot, Owner};
 use crate::sys::backport;
 use crate::{Client, Config, InstanceId};
 
 use crate::tools::cli::commands::sidecar::events;
+use crate::tools::cli::commands::sidecar::running::Running;
 use crate::tools::cli::commands::sidecar::setup::ClientSetup;
+use crate::tools::cli::{Outcome, finder};
 use crate::tools::service;
 
 /// The interval between scans. An orphan is recovered only if the next scan still finds it, which
 /// gives its program time to restart.
 const INTERVAL: Duration = Duration::from_secs(5);
+/// The interval between scans at exit, with `--drain-on-exit`.
+const DRAIN_INTERVAL: Duration = Duration::from_millis(200);
 /// The maximum number of temporary clients that deliver orphaned spools at the same time.
 const CLIENTS_MAX: usize = 8;
 /// How long to wait for the threads of a client that has delivered everything.
@@ -64,29 +71,16 @@ impl OrphanRecovery {
             return;
         }
         self.scanned_at = now;
+        self.close_finished();
 
-        let is_done = |_: &SpoolKey, client: &mut Client| {
-            let sender = client.stats().sender;
-            sender.adoption_done && sender.adopted_slots == 0
-        };
-        for (_, client) in backport::extract_if(&mut self.clients, .., is_done) {
-            // A slot adopted since the check is orphaned again, and a later scan finds it.
-            let _rest = client.close(CLOSE_DEADLINE);
-        }
-
-        let output = |setup: &&ClientSetup| {
-            // The setups were validated when they were read.
-            let config = setup.config().ok()?;
-            let settings = config.settings().ok()?;
-            Some((config, settings))
-        };
-        let outputs: Vec<(Config, Settings)> = setups.iter().filter_map(output).collect();
-        let own: Vec<&str> = outputs.iter().map(|(_, one)| one.client.name.as_str()).collect();
-
+        let outputs = Outputs::of(setups);
         let mut orphaned = BTreeSet::new();
-        for (config, settings) in &outputs {
-            if let Err(error) = self.scan(config, settings, &own, &mut orphaned) {
-                service::warn(&format!("cannot recover orphaned spools: {error}"));
+        for (output, slot) in outputs.orphans_of_others() {
+            orphaned.insert(slot.instance);
+            let is_due =
+                self.orphaned.contains(&slot.instance) && !self.tried.contains(&slot.instance);
+            if is_due && self.recover(output, &slot) != Attempt::Postponed {
+                self.tried.insert(slot.instance);
             }
         }
         self.tried.retain(|instance| orphaned.contains(instance));
@@ -100,52 +94,205 @@ impl OrphanRecovery {
         }
     }
 
-    /// Finds the orphaned spools whose destination matches `settings` and adds them to `orphaned`.
-    /// Starts a temporary client for those that the previous scan found too. Skips the client names
-    /// in `own`, because the sidecar's pipelines adopt those spools themselves.
-    fn scan(
-        &mut self,
-        config: &Config,
-        settings: &Settings,
-        own: &[&str],
-        orphaned: &mut BTreeSet<InstanceId>,
-    ) -> Result<(), Box<dyn Error>> {
-        let adopter = Adopter::from(settings);
-        let rings = settings.ring.dir.clone().unwrap_or_else(slots::default_root);
-        // The directory does not exist if no program has logged yet.
-        let found = slots::find_by_rings(&rings, Path::new("/")).unwrap_or_default();
-        let living = Vec::from_iter(found.iter().filter(|slot| slot.owner != Owner::Dead));
+    /// Stops the pipelines for `--drain-on-exit`, and delivers all orphans within `close.deadline`.
+    pub(super) fn drain(mut self, running: Running) -> Outcome {
+        let outputs = Outputs::of(&running.clients());
+        let until = self.clock.moment().after(outputs.close_deadline());
+        self.tried.clear();
 
-        let is_served = |orphan: &FoundSlot| {
-            own.contains(&orphan.name.as_str())
-                || living.iter().any(|slot| slot.is_of_application_of(orphan))
-        };
-        let is_ours = |slot: &&FoundSlot| {
-            slot.owner == Owner::Dead
-                && !is_served(slot)
-                && slot.destination.as_ref().is_some_and(|destination| adopter.takes(destination))
-        };
+        // The clients work while the pipelines stop, which can take all of the time.
+        self.recover_now(outputs.orphans_of_others());
+        let outcome = running.stop(true);
 
-        for slot in found.iter().filter(is_ours) {
-            orphaned.insert(slot.instance);
-            let place = slots::root_above(&slot.spool_dir).unwrap_or(&rings).to_owned();
-            let key = (slot.name.clone(), place);
-            let is_due =
-                self.orphaned.contains(&slot.instance) && !self.tried.contains(&slot.instance);
-            if !is_due || self.clients.contains_key(&key) || self.clients.len() >= CLIENTS_MAX {
+        loop {
+            // A client that could not tell the ends of its runs leaves them in a new orphan.
+            self.close_finished();
+            if self.clock.moment() >= until {
+                break;
+            }
+
+            self.recover_now(outputs.orphans_at_exit());
+            if self.clients.is_empty() {
+                break;
+            }
+            thread::sleep(DRAIN_INTERVAL);
+        }
+        self.stop();
+
+        outputs.warn_of_other_destinations();
+        let left = outputs.orphans_at_exit();
+        for (_, slot) in &left {
+            report_undelivered(slot);
+        }
+        if left.is_empty() { outcome } else { Outcome::Bad }
+    }
+
+    fn close_finished(&mut self) {
+        let is_done = |_: &SpoolKey, client: &mut Client| {
+            let sender = client.stats().sender;
+            sender.adoption_done && sender.adopted_slots == 0
+        };
+        for (_, client) in backport::extract_if(&mut self.clients, .., is_done) {
+            // A slot adopted since the check is orphaned again, and a later scan finds it.
+            let _rest = client.close(CLOSE_DEADLINE);
+        }
+    }
+
+    /// Starts clients without waiting for a restart. Only a client that cannot start is given up.
+    fn recover_now(&mut self, orphans: Vec<(&Output, FoundSlot)>) {
+        for (output, slot) in orphans {
+            if self.tried.contains(&slot.instance) {
                 continue;
             }
-            self.tried.insert(slot.instance);
-
-            let mut config = config.clone();
-            config.make_temporary();
-            config.set("name", &slot.name)?;
-            if key.1 != rings {
-                config.set("spool.dir", &key.1.to_string_lossy())?;
+            if self.recover(output, &slot) == Attempt::Failed {
+                self.tried.insert(slot.instance);
             }
-            config.on_event(|event| events::log(event, None));
-            self.clients.insert(key, Client::start(&config)?);
         }
-        Ok(())
     }
+
+    /// Starts a temporary client that adopts `slot`, and the other orphans of its [`SpoolKey`].
+    fn recover(&mut self, output: &Output, slot: &FoundSlot) -> Attempt {
+        let place = slots::root_above(&slot.spool_dir).unwrap_or(&output.rings);
+        let key = (slot.name.clone(), place.to_owned());
+        if self.clients.contains_key(&key) || self.clients.len() >= CLIENTS_MAX {
+            return Attempt::Postponed;
+        }
+
+        match output.start_client(&key) {
+            Ok(client) => {
+                self.clients.insert(key, client);
+                Attempt::Started
+            }
+            Err(error) => {
+                service::warn(&format!("cannot recover orphaned spools: {error}"));
+                Attempt::Failed
+            }
+        }
+    }
+}
+
+#[derive(PartialEq)]
+enum Attempt {
+    Started,
+    /// Another client has to finish first.
+    Postponed,
+    Failed,
+}
+
+/// The client of one pipeline, which is the template for temporary clients.
+struct Output {
+    config: Config,
+    settings: Settings,
+    adopter: Adopter,
+    /// The directory in which orphans are searched.
+    rings: PathBuf,
+}
+
+impl Output {
+    fn of(setup: &ClientSetup) -> Option<Self> {
+        // The setups were validated when they were read.
+        let config = setup.config().ok()?;
+        let settings = config.settings().ok()?;
+        let rings = settings.ring.dir.clone().unwrap_or_else(slots::default_root);
+        Some(Self { adopter: Adopter::from(&settings), config, settings, rings })
+    }
+
+    /// Lists the orphans of any destination whose application has no live process.
+    fn unserved(&self) -> Vec<FoundSlot> {
+        // The directory does not exist if no program has logged yet.
+        let found = slots::find_by_rings(&self.rings, Path::new("/")).unwrap_or_default();
+        let (mut dead, living): (Vec<_>, Vec<_>) =
+            found.into_iter().partition(|slot| slot.owner == Owner::Dead);
+        dead.retain(|orphan| !living.iter().any(|slot| slot.is_of_application_of(orphan)));
+        dead
+    }
+
+    fn takes(&self, slot: &FoundSlot) -> bool {
+        slot.destination.as_ref().is_some_and(|destination| self.adopter.takes(destination))
+    }
+
+    fn start_client(&self, (name, place): &SpoolKey) -> Result<Client, Box<dyn Error>> {
+        let mut config = self.config.clone();
+        config.make_temporary();
+        config.set("name", name)?;
+        if *place != self.rings {
+            config.set("spool.dir", &place.to_string_lossy())?;
+        }
+        config.on_event(|event| events::log(event, None));
+        Ok(Client::start(&config)?)
+    }
+}
+
+/// Selects the orphans that the sidecar is to deliver, and the output for each.
+struct Outputs(Vec<Output>);
+
+impl Outputs {
+    fn of(setups: &[&ClientSetup]) -> Self {
+        Self(setups.iter().copied().filter_map(Output::of).collect())
+    }
+
+    fn close_deadline(&self) -> Duration {
+        self.0.iter().map(|it| it.settings.client.close_deadline).max().unwrap_or_default()
+    }
+
+    /// Leaves out the orphans with a pipeline's name, which that adopts while it runs.
+    fn orphans_of_others(&self) -> Vec<(&Output, FoundSlot)> {
+        self.orphans(|slot| !self.has_name_of(slot))
+    }
+
+    /// Includes what a program with a pipeline's name has left since that pipeline's last scan.
+    fn orphans_at_exit(&self) -> Vec<(&Output, FoundSlot)> {
+        self.orphans(|slot| {
+            !self.has_name_of(slot) || slot.arena_bytes.is_some() || finder::records_in(slot) > 0
+        })
+    }
+
+    fn orphans(&self, is_wanted: impl Fn(&FoundSlot) -> bool) -> Vec<(&Output, FoundSlot)> {
+        let mut orphans = BTreeMap::new();
+        for output in &self.0 {
+            for slot in output.unserved() {
+                if output.takes(&slot) && is_wanted(&slot) {
+                    orphans.entry(slot.instance).or_insert((output, slot));
+                }
+            }
+        }
+        orphans.into_values().collect()
+    }
+
+    fn has_name_of(&self, slot: &FoundSlot) -> bool {
+        self.0.iter().any(|output| output.settings.client.name == slot.name)
+    }
+
+    /// These do not fail the exit: on a host, they belong to unrelated programs that will restart.
+    fn warn_of_other_destinations(&self) {
+        let mut seen = BTreeSet::new();
+        for slot in self.0.iter().flat_map(Output::unserved) {
+            if self.0.iter().any(|output| output.takes(&slot)) || !seen.insert(slot.instance) {
+                continue;
+            }
+
+            let records = finder::records_in(&slot);
+            if records > 0 {
+                service::warn(&format!(
+                    "leaving {} of {} for another destination in {}; run `logdrive drain`, or give \
+                     the sidecar that program's URL",
+                    counted(records, "record"),
+                    slot.name,
+                    finder::shown(&slot.spool_dir),
+                ));
+            }
+        }
+    }
+}
+
+fn report_undelivered(slot: &FoundSlot) {
+    let what = match finder::records_in(slot) {
+        0 => "the final record count".to_owned(),
+        records => counted(records, "record"),
+    };
+    service::error(&format!(
+        "cannot deliver {what} of {} from {}; check the destination or raise close.deadline",
+        slot.name,
+        finder::shown(&slot.spool_dir),
+    ));
 }

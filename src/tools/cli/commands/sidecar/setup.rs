@@ -140,7 +140,9 @@ pub(super) fn build(
     let is_idle = |one: &Destination| {
         one.files.is_empty() && one.listeners.is_empty() && one.journal.is_none()
     };
-    if setup.values().all(is_idle) {
+    // Beside a program that links the library, delivering its orphans can be the only job.
+    let may_be_idle = arguments.drain_on_exit && arguments.config.is_none() && !setup.is_empty();
+    if setup.values().all(is_idle) && !may_be_idle {
         let text = "no sources: pass --tail, --journal, --syslog, --otlp, --http or --config";
         return Err(text.into());
     }
