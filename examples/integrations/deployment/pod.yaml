@@ -23,7 +23,7 @@ spec:
           value: "receivers://logs.monitoring.svc:9092/shop"
         - name: LOGDRIVE_NAME
           value: "shop"
-        - name: LOGDRIVE_SPOOL_DIR
+        - name: LOGDRIVE_STATE_DIR
           value: "/var/lib/shop/logs"
         - name: LOGDRIVE_SPOOL_BYTES_MAX
           value: "512MiB"
@@ -35,14 +35,8 @@ spec:
       volumeMounts:
         - name: state
           mountPath: /var/lib/shop
-        - name: shared-memory
-          mountPath: /dev/shm
   volumes:
+    # It needs room for the spool, and for up to 24 MiB of rings per process.
     - name: state
       persistentVolumeClaim:
         claimName: shop-state
-    # Rings for a dozen workers; counts against the memory limit.
-    - name: shared-memory
-      emptyDir:
-        medium: Memory
-        sizeLimit: 256Mi

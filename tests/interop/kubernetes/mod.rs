@@ -86,6 +86,9 @@ fn the_chart_and_the_examples_have_the_least_privileges() {
         let file = format!("{ROOT}/examples/integrations/{example}.yaml");
         cluster.run(&format!("kubectl create --dry-run=server --validate=strict -f '{file}'"));
     }
+    let file = format!("{ROOT}/examples/integrations/deployment/deployment.yaml");
+    cluster.run(&format!("kubectl create -n monitoring --validate=strict -f '{file}'"));
+    cluster.create_pod("shop", pod_template(&cluster, "deployment/shop")).unwrap();
     let user = "system:serviceaccount:monitoring:logs-sidecar";
     let may = |action| cluster.try_run(&format!("kubectl auth can-i -A --as {user} {action}"));
     may("watch pods").unwrap();
