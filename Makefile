@@ -15,7 +15,7 @@ GROUP_lint := $(LINT) docs book workflows resumption msrv
 GROUP_core := build unit smoke doctest large-pages process privileged models faults
 GROUP_peers := interop network image install-test
 GROUP_bindings := wheel jar c python java rust-hosts
-GROUP_programs := wheel jar compat released-tests twin programs timing
+GROUP_programs := wheel jar compat released-tests twin programs deployment timing
 GROUP_unsafe := loom asan fuzz-smoke
 GROUP_platforms := container posix darwin aarch64
 GROUP_packages := c-package wire tracing-counts faults-absent
@@ -96,7 +96,7 @@ bench-bindings: ## the overhead of each binding, with its limits
 
 python: wheel
 java: jar
-compat released-tests twin programs timing: wheel jar
+compat released-tests twin programs deployment timing: wheel jar
 
 $(CHECKS) $(TASKS):
 	@.ci/$@
