@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
 use crate::Host;
+use crate::support::listeners::Metrics;
 use crate::support::{inspect_spool, is_ready, logdrive, reserved_address, wait};
 
 /// Runs a program with this name that logs a line without a receiver, and kills it.
@@ -41,14 +42,15 @@ fn sidecar_delivers_orphaned_spools_of_other_programs() {
     host.stop();
 }
 
-/// Starts a sidecar without sources that drains at exit, with its log in the file `log`.
-fn start_draining(host: &mut Host, deadline: &str) {
+/// Starts a sidecar that drains at exit, with its log in the file `log`.
+fn start_draining(host: &mut Host, deadline: &str, sources: &[&str]) -> Metrics {
     let metrics = reserved_address();
     let mut command = host.command(&["--drain-on-exit", "--metrics", &metrics.to_string()]);
-    command.env("LOGDRIVE_CLOSE_DEADLINE", deadline);
+    command.args(sources).env("LOGDRIVE_CLOSE_DEADLINE", deadline);
     command.stderr(std::fs::File::create(host.env.file("log")).unwrap());
     host.sidecar = Some(command.spawn().unwrap());
     wait::until("it handles signals", || is_ready(metrics).is_some());
+    Metrics(metrics)
 }
 
 fn sidecar_log(host: &Host) -> String {
@@ -63,7 +65,7 @@ fn exit_code(host: &mut Host) -> Option<i32> {
 fn drain_on_exit_delivers_orphans_and_their_ends_after_an_outage() {
     let mut host = Host::new();
     host.receiver = None;
-    start_draining(&mut host, "1m");
+    start_draining(&mut host, "1m", &[]);
     // More programs than it recovers at a time, and one with its own name.
     let names = ["a", "b", "c", "d", "e", "f", "g", "h", "i", "sidecar"];
     for name in names {
@@ -87,7 +89,7 @@ fn drain_on_exit_fails_if_an_orphan_remains() {
     let mut host = Host::new();
     host.receiver = None;
     log_and_die(&host, "shop", None);
-    start_draining(&mut host, "300ms");
+    start_draining(&mut host, "300ms", &[]);
 
     host.signal("TERM");
     assert_eq!(exit_code(&mut host), Some(1));
@@ -96,12 +98,33 @@ fn drain_on_exit_fails_if_an_orphan_remains() {
 }
 
 #[test]
+fn drain_on_exit_only_warns_of_an_untold_end_and_keeps_its_checkpoints() {
+    let mut host = Host::new();
+    let pattern = host.pattern();
+    let sources = ["--tail", &pattern, "--start=beginning"];
+    std::fs::write(host.log("a.log"), "first\n").unwrap();
+    let metrics = start_draining(&mut host, "3s", &sources);
+    wait::until("it is delivered", || metrics.sum("records_delivered_total") == 1);
+
+    host.receiver = None;
+    host.stop();
+    let log = sidecar_log(&host);
+    assert!(log.contains("cannot deliver the final counts of sidecar"), "{log}");
+
+    host.start_receiver();
+    std::fs::write(host.log("b.log"), "second\n").unwrap();
+    start_draining(&mut host, "1m", &sources);
+    host.stop();
+    assert_eq!(host.texts(2), ["first", "second"]);
+}
+
+#[test]
 fn drain_on_exit_warns_of_orphans_for_another_destination() {
     let mut host = Host::new();
     host.receiver = None;
     log_and_die(&host, "shop", None);
     host.address = reserved_address();
-    start_draining(&mut host, "1m");
+    start_draining(&mut host, "1m", &[]);
 
     host.stop();
     let log = sidecar_log(&host);

@@ -24,7 +24,7 @@ use crate::tools::cli::commands::sidecar::events;
 use crate::tools::cli::commands::sidecar::running::Running;
 use crate::tools::cli::commands::sidecar::setup::ClientSetup;
 use crate::tools::cli::{Outcome, finder};
-use crate::tools::service;
+use crate::tools::{inspect, service};
 
 /// The interval between scans. An orphan is recovered only if the next scan still finds it, which
 /// gives its program time to restart.
@@ -71,7 +71,7 @@ impl OrphanRecovery {
             return;
         }
         self.scanned_at = now;
-        self.close_finished();
+        self.close_if(has_delivered);
 
         let outputs = Outputs::of(setups);
         let mut orphaned = BTreeSet::new();
@@ -102,16 +102,16 @@ impl OrphanRecovery {
 
         // The clients work while the pipelines stop, which can take all of the time.
         self.recover_now(outputs.orphans_of_others());
-        let outcome = running.stop(true);
+        let mut outcome = running.stop(true);
 
         loop {
-            // A client that could not tell the ends of its runs leaves them in a new orphan.
-            self.close_finished();
+            // Without a connection, a client may still have the ends of its runs to tell.
+            self.close_if(|client| has_delivered(client) && !is_cut_off(client));
             if self.clock.moment() >= until {
                 break;
             }
 
-            self.recover_now(outputs.orphans_at_exit());
+            self.recover_now(outputs.orphans());
             if self.clients.is_empty() {
                 break;
             }
@@ -120,19 +120,16 @@ impl OrphanRecovery {
         self.stop();
 
         outputs.warn_of_other_destinations();
-        let left = outputs.orphans_at_exit();
-        for (_, slot) in &left {
-            report_undelivered(slot);
+        for (_, slot) in outputs.orphans() {
+            if report_undelivered(&slot) {
+                outcome = Outcome::Bad;
+            }
         }
-        if left.is_empty() { outcome } else { Outcome::Bad }
+        outcome
     }
 
-    fn close_finished(&mut self) {
-        let is_done = |_: &SpoolKey, client: &mut Client| {
-            let sender = client.stats().sender;
-            sender.adoption_done && sender.adopted_slots == 0
-        };
-        for (_, client) in backport::extract_if(&mut self.clients, .., is_done) {
+    fn close_if(&mut self, is_done: fn(&Client) -> bool) {
+        for (_, client) in backport::extract_if(&mut self.clients, .., |_, it| is_done(it)) {
             // A slot adopted since the check is orphaned again, and a later scan finds it.
             let _rest = client.close(CLOSE_DEADLINE);
         }
@@ -237,30 +234,21 @@ impl Outputs {
 
     /// Leaves out the orphans with a pipeline's name, which that adopts while it runs.
     fn orphans_of_others(&self) -> Vec<(&Output, FoundSlot)> {
-        self.orphans(|slot| !self.has_name_of(slot))
+        let mut orphans = self.orphans();
+        orphans.retain(|(_, slot)| self.0.iter().all(|it| it.settings.client.name != slot.name));
+        orphans
     }
 
-    /// Includes what a program with a pipeline's name has left since that pipeline's last scan.
-    fn orphans_at_exit(&self) -> Vec<(&Output, FoundSlot)> {
-        self.orphans(|slot| {
-            !self.has_name_of(slot) || slot.arena_bytes.is_some() || finder::records_in(slot) > 0
-        })
-    }
-
-    fn orphans(&self, is_wanted: impl Fn(&FoundSlot) -> bool) -> Vec<(&Output, FoundSlot)> {
+    fn orphans(&self) -> Vec<(&Output, FoundSlot)> {
         let mut orphans = BTreeMap::new();
         for output in &self.0 {
             for slot in output.unserved() {
-                if output.takes(&slot) && is_wanted(&slot) {
+                if output.takes(&slot) {
                     orphans.entry(slot.instance).or_insert((output, slot));
                 }
             }
         }
         orphans.into_values().collect()
-    }
-
-    fn has_name_of(&self, slot: &FoundSlot) -> bool {
-        self.0.iter().any(|output| output.settings.client.name == slot.name)
     }
 
     /// These do not fail the exit: on a host, they belong to unrelated programs that will restart.
@@ -285,14 +273,39 @@ impl Outputs {
     }
 }
 
-fn report_undelivered(slot: &FoundSlot) {
-    let what = match finder::records_in(slot) {
-        0 => "the final record count".to_owned(),
-        records => counted(records, "record"),
-    };
-    service::error(&format!(
-        "cannot deliver {what} of {} from {}; check the destination or raise close.deadline",
-        slot.name,
-        finder::shown(&slot.spool_dir),
-    ));
+fn has_delivered(client: &Client) -> bool {
+    let sender = client.stats().sender;
+    sender.adoption_done && sender.adopted_slots == 0
+}
+
+fn is_cut_off(client: &Client) -> bool {
+    let servers = client.stats().sender.receivers;
+    !servers.is_empty() && servers.iter().all(|it| !it.is_connected && !it.last_failure.is_empty())
+}
+
+/// Logs what remains in `slot`, and returns whether that includes records. As in any close, an
+/// untold end is no failure: the verifier reports it.
+fn report_undelivered(slot: &FoundSlot) -> bool {
+    let name = &slot.name;
+    let dir = finder::shown(&slot.spool_dir);
+    let fix = "check the destination or raise close.deadline";
+
+    let is_unreadable = slot.unreadable_arena_bytes.is_some()
+        || inspect::spool::read(&slot.spool_dir, slot.instance).is_err();
+    if is_unreadable {
+        service::error(&format!(
+            "cannot read the records of {name} in {dir}; see `logdrive spool`"
+        ));
+        return true;
+    }
+
+    let count = finder::records_in(slot);
+    if count == 0 {
+        service::warn(&format!("cannot deliver the final counts of {name} from {dir}; {fix}"));
+        return false;
+    }
+
+    let records = counted(count, "record");
+    service::error(&format!("cannot deliver {records} of {name} from {dir}; {fix}"));
+    true
 }
