@@ -61,7 +61,9 @@ impl OptionSpec {
     pub(super) fn is_stored_as_given(&self) -> bool {
         match self.group {
             "Client" | "Ring" | "Spool" => false,
-            "Batch" => matches!(self.name, "codec" | "format" | "batch.bytes_max"),
+            "Batch" => {
+                matches!(self.name, "codec" | "format" | "batch.bytes_max" | "record.origin")
+            }
             _ => !self.is_confidential && self.name != COMMAND,
         }
     }

@@ -15,7 +15,7 @@ use crate::config::percent::decode;
 use crate::config::target::Target;
 use crate::config::url::{self, Url};
 use crate::config::value::Confidential;
-use crate::config::{Config, ConfigSource, Variable, accepted};
+use crate::config::{Config, ConfigSource, Variable, resource};
 use crate::outputs::api::OTLP_PATH;
 use crate::primitives::names::{SERVICE_NAME, is_topic};
 use crate::primitives::sort;
@@ -235,22 +235,23 @@ impl Otel {
         sort::by_key(&mut resource, |(name, _)| !name.starts_with("service."));
         for (name, value) in resource {
             let topic = &mut config.groups.stream.topic;
-            if is_otlp && name == SERVICE_NAME && (topic.is_some() || is_topic(&value)) {
-                topic.get_or_insert(value);
-                continue;
-            }
             let batch = &mut config.groups.batch;
-            // `service` and `host` are aliases.
-            let is_same = |own: &str| own == name || name.strip_suffix(".name") == Some(own);
-            if batch.common_attributes().any(|(own, _)| is_same(own)) {
+            if is_otlp && name == SERVICE_NAME && (topic.is_some() || is_topic(&value)) {
+                // `record.origin` overrides a topic, but yields to an attribute.
+                let needs_attribute = batch.record_origin && topic.is_none();
+                topic.get_or_insert_with(|| value.clone());
+                if !needs_attribute {
+                    continue;
+                }
+            }
+
+            if resource::find(batch, &name).is_some() {
                 continue;
             }
-            if accepted::are_attributes(batch.common_attributes().chain([(&*name, &*value)])) {
-                batch.resource.push((name, value));
-            } else {
+            if !resource::try_add(batch, &name, &value) {
                 let attribute =
                     format!("`{}` in {RESOURCE_VARIABLE}", excerpt(&name).escape_debug());
-                ignore(config, &attribute, "it exceeds the limits of the `attributes` option");
+                ignore(config, &attribute, resource::OVER_LIMITS);
             }
         }
     }

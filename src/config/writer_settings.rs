@@ -38,6 +38,9 @@ pub(crate) fn encode(settings: &Settings) -> String {
     if batch.json_types {
         push("json.types", "true");
     }
+    if batch.record_origin {
+        push("record.origin", "true");
+    }
     if let Some(format) = batch.documents {
         push("documents", format.name());
     }
@@ -76,6 +79,7 @@ pub(crate) fn apply(line: &str, own: &Settings) -> Settings {
     let mut settings = own.clone();
     settings.batch.resource.clear();
     settings.batch.json_types = false;
+    settings.batch.record_origin = false;
     for (name, value) in pairs(line) {
         let text = Some(value.clone()).filter(|value| !value.is_empty());
         match name.as_str() {
@@ -127,6 +131,7 @@ fn set(batch: &mut BatchSettings, name: &str, value: String) {
         "template" => set_word::<Template>(&mut batch.template, &value),
         "passthrough" => batch.passthrough = value == "true",
         "json.types" => batch.json_types = value == "true",
+        "record.origin" => batch.record_origin = value == "true",
         "aliases" => batch.aliases = value == "true",
         "attributes" => batch.attributes = Some(value).filter(|value| !value.is_empty()),
         "documents" => batch.documents = Format::parse(&value, &Kind::Flag),

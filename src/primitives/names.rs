@@ -71,8 +71,10 @@ pub(crate) fn is_of_line(name: &[u8]) -> bool {
 }
 
 /// Returns whether the attribute `own` replaces the client-wide attribute `common`.
-pub(crate) fn overrides(own: &[u8], common: &[u8]) -> bool {
-    own == common || (common == HOST_NAME.as_bytes() && own == b"host")
+///
+/// With `keeps_host`, the alias `host` does not, since it may name a database or a virtual host.
+pub(crate) fn overrides(own: &[u8], common: &[u8], keeps_host: bool) -> bool {
+    own == common || (!keeps_host && common == HOST_NAME.as_bytes() && own == b"host")
 }
 
 /// Whether Kafka accepts this topic name (`Topic.validate`).

@@ -77,6 +77,39 @@ fn host_and_name_pass_a_relay_and_select_records() {
     assert_eq!(first["attributes"], serde_json::json!({}));
 }
 
+#[test]
+fn record_origin_names_the_service_and_host_for_kafka_in_every_format() {
+    let env = TestEnv::new();
+    let dir = env.receiver_dir(0);
+    let receiver = ReceiverProcess::start(&dir, &[]);
+    let host = own_host();
+    for format in ["text", "json", "otel&aliases=false", "ecs&aliases=false"] {
+        let topic = &format[..3];
+        for options in ["shop&record.origin=true", "shop2&record.origin=true", "shop"] {
+            let url = format!(
+                "kafka://{}/{topic}?format={format}&name={options}&ring.dir={}",
+                receiver.address,
+                env.ring_dir().display()
+            );
+            let log = logdrive::Client::open(&url).unwrap();
+            log.info("shop is open");
+            if options.starts_with("shop2") {
+                logdrive::info!(log, service = "shop", host = "db", "calling");
+                let own = [("service.name", &b"cart"[..]), ("host.name", b"web9")];
+                log.log_with(Severity::Info, "relayed", &own).unwrap();
+            }
+            log.close(DEADLINE).unwrap();
+        }
+
+        for (name, host, count) in [("shop", &*host, 1), ("shop2", &host, 2), ("cart", "web9", 1)] {
+            let found = lines(&dir, &["--topic", topic, "--origin", "--name", name]);
+            assert_eq!(found.len(), count, "{format}: {found:?}");
+            let origin = format!("{host} {name} ");
+            assert!(found.iter().all(|line| line.starts_with(&origin)), "{format}: {found:?}");
+        }
+    }
+}
+
 /// Filters, and the numbers of the records that they select in the next test.
 const QUERIES: [(&[&str], &[u64]); 44] = [
     (&["--where", "log.level=WARN"], &[2]),

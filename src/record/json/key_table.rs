@@ -107,7 +107,9 @@ impl KeyTable {
             let is_of_resource = index >= own_count;
             let is_overridden = is_of_resource
                 && match schema {
-                    Schema::Plain => fields.pairs().any(|(own, _)| overrides(own, given)),
+                    Schema::Plain => {
+                        fields.pairs().any(|(own, _)| overrides(own, given, style.record_origin))
+                    }
                     Schema::Otel | Schema::Ecs => is_repeated,
                 };
             let is_present = present.contains(given) || present.contains(name.as_bytes());

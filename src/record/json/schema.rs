@@ -34,6 +34,8 @@ pub(crate) struct Style {
     pub(crate) passthrough: bool,
     /// Whether attributes keep their types in [`Schema::Plain`] too (the `json.types` option).
     pub(crate) json_types: bool,
+    /// Whether `host.name` stays beside a `host` in [`Schema::Plain`] (the `record.origin` option).
+    pub(crate) record_origin: bool,
     /// Whether every document needs `@timestamp`, whatever its schema.
     pub(crate) needs_timestamp: bool,
 }

@@ -121,7 +121,9 @@ impl<'a> GapReport<'a> {
         let recent = timeline.listed_ms() - IN_FLIGHT_MS..now_ms + IN_FLIGHT_MS;
         let is_recent = |time_ms: i64| recent.contains(&time_ms);
         gaps.retain(|gap| {
-            self.filter.allows(gap.origin.as_deref().map(Origin))
+            // Kafka's batches name no origin, so any gap may be one of the selected service.
+            let may_be_selected = gap.origin.is_none() && matches!(self.stored, Stored::Topics(_));
+            (may_be_selected || self.filter.allows(gap.origin.as_deref().map(Origin)))
                 && self.reported.get(&gap.instance).is_none_or(|end| gap.records.end > *end)
                 && !gap.before_ms.is_some_and(is_recent)
         });

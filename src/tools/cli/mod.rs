@@ -28,6 +28,7 @@ mod progress;
 mod prometheus;
 mod published;
 mod record_json;
+mod record_origin;
 mod retention;
 mod sites;
 mod stored;

@@ -13,6 +13,7 @@ use crate::primitives::plural::counted;
 use crate::record::line;
 use crate::tools::cli::record_json;
 use crate::tools::cli::record_json::SEVERITY_NAME;
+use crate::tools::cli::record_origin::RecordOrigin;
 use crate::tools::inspect::records::CataloguedRecord;
 use crate::tools::inspect::survey;
 use crate::tools::inspect::timeline::TIME_NAME;
@@ -165,7 +166,12 @@ impl Style {
         origin: Option<Origin<'_>>,
     ) -> io::Result<()> {
         if self.shows_origin && self.format != Format::Json {
-            for part in [origin.map(Origin::host), origin.map(Origin::name)] {
+            let own = origin.is_none().then(|| RecordOrigin::of(&record.view));
+            let parts = match &own {
+                Some(own) => [own.host(), own.service()],
+                None => [origin.map(Origin::host), origin.map(Origin::name)],
+            };
+            for part in parts {
                 let part = part.filter(|part| !part.is_empty()).unwrap_or(b"-");
                 write!(out, "{} ", line::plain(part))?;
             }

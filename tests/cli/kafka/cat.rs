@@ -53,6 +53,13 @@ fn a_gap_is_named_unless_another_topic_fills_it() {
 }
 
 #[test]
+fn a_search_by_name_reports_the_gaps_of_runs_whose_name_is_unknown() {
+    let cluster = Cluster::start(vec![vec![Batch::of(0..2), Batch::of(5..6)]]);
+    let stderr = cluster.run("cat", "logs", &["--name", "shop"]).stderr;
+    assert!(stderr.contains("3 records missing"), "{stderr}");
+}
+
+#[test]
 fn batches_that_only_brokers_write_are_understood() {
     let cluster = Cluster::start(vec![vec![
         Batch::compacted(0..6, &[0, 3, 5]),

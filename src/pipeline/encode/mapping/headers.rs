@@ -5,7 +5,7 @@ use crate::pipeline::encode::mapping::resource::Resource;
 use crate::pipeline::encode::mapping::{
     NANOS_PER_MILLI, Variant, compile_headers, millis, resource, severity_of,
 };
-use crate::primitives::names::{RESOURCE_NAME, TIME_HEADER, TYPES_HEADER, overrides};
+use crate::primitives::names::{RESOURCE_NAME, TIME_HEADER, TYPES_HEADER};
 use crate::record::plan::{Compiler, Form, Outline, Placeholder};
 use crate::record::value::{Fields, FieldsBuf};
 use crate::record::{RecordView, Severity, Time, stored};
@@ -45,8 +45,7 @@ impl Converter {
     /// `Converter::all`.
     fn own<'a>(&'a mut self, fields: Fields<'a>) -> Option<Fields<'a>> {
         if !self.stores_types {
-            let is_overridden = |(name, _)| fields.pairs().any(|(own, _)| overrides(own, name));
-            let keeps_common = !self.resource.common().any(is_overridden);
+            let keeps_common = !self.resource.is_overridden_by(fields);
             return keeps_common.then(|| fields.to_strings(&mut self.strings));
         }
 
@@ -72,7 +71,7 @@ impl Converter {
             for (name, value) in fields {
                 self.strings.push_as_string(name, value);
             }
-            resource::add_defaults(&mut self.strings, self.resource.common());
+            self.resource.add_to(&mut self.strings);
         }
         self.strings.fields()
     }

@@ -96,7 +96,7 @@ impl Lines {
         for (name, value) in fields {
             self.strings.push_as_string(name, value);
         }
-        resource::add_defaults(&mut self.strings, self.resource.common());
+        self.resource.add_to(&mut self.strings);
     }
 }
 

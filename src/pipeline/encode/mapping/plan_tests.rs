@@ -141,6 +141,7 @@ fn settings(rng: &mut Rng) -> (RecordMapper, bool) {
         timestamps: pick(rng, &[BatchSettings::default().timestamps, Timestamps::Nanoseconds]),
         attributes: rng.bool().then(|| "service:shop, host.name:web1".to_owned()),
         aliases: rng.bool(),
+        record_origin: rng.bool(),
         json_types: format == Format::Json && rng.bool(),
         ..BatchSettings::default()
     };

@@ -14,6 +14,8 @@ pub(super) struct Resource {
     /// How many of the client-wide attributes come from the `attributes` option. They are the first
     /// entries of the field `common`.
     configured: usize,
+    /// Whether `host.name` stays beside a record's `host` in text (the `record.origin` option).
+    keeps_host: bool,
     own: FieldsBuf,
     merged: FieldsBuf,
 }
@@ -26,13 +28,14 @@ pub(super) fn has_reserved(fields: Fields<'_>) -> bool {
 }
 
 /// Appends the `defaults` that no attribute in `out` overrides.
-pub(super) fn add_defaults<'a>(
+fn add_defaults<'a>(
     out: &mut FieldsBuf,
     defaults: impl Iterator<Item = (&'a [u8], Value<'a>)>,
+    keeps_host: bool,
 ) {
     let own = out.fields().count();
     for (name, value) in defaults {
-        if !out.fields().pairs().take(own).any(|(own, _)| overrides(own, name)) {
+        if !out.fields().pairs().take(own).any(|(own, _)| overrides(own, name, keeps_host)) {
             out.push(name, value);
         }
     }
@@ -45,14 +48,32 @@ impl Resource {
             common.push(name, Value::String(value.as_bytes()));
         }
         let configured = common.fields().count();
-        add_defaults(&mut common, origin);
+        add_defaults(&mut common, origin, false);
 
-        Self { common, configured, own: FieldsBuf::unbounded(), merged: FieldsBuf::unbounded() }
+        Self {
+            common,
+            configured,
+            keeps_host: settings.record_origin,
+            own: FieldsBuf::unbounded(),
+            merged: FieldsBuf::unbounded(),
+        }
     }
 
     #[inline]
     pub(super) fn common(&self) -> Fields<'_> {
         self.common.fields()
+    }
+
+    /// Returns whether any of a record's `fields` replaces a client-wide attribute.
+    #[inline]
+    pub(super) fn is_overridden_by(&self, fields: Fields<'_>) -> bool {
+        let has = |name| fields.pairs().any(|(own, _)| overrides(own, name, self.keeps_host));
+        self.common().any(|(name, _)| has(name))
+    }
+
+    /// Appends the client-wide attributes that no attribute in `out` overrides.
+    pub(super) fn add_to(&self, out: &mut FieldsBuf) {
+        add_defaults(out, self.common(), self.keeps_host);
     }
 
     /// Splits `fields` into the record's own attributes and its resource, and returns them in that
@@ -83,7 +104,7 @@ impl Resource {
             }
         }
 
-        add_defaults(&mut self.merged, self.common.fields().take(inherited));
+        add_defaults(&mut self.merged, self.common.fields().take(inherited), false);
         (self.own.fields(), self.merged.fields())
     }
 }

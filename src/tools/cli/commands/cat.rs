@@ -175,9 +175,10 @@ fn report_early_stop() {
 
 fn advise_if_empty(arguments: &Arguments, stored: &Stored<'_>, printer: &Printer<impl Write>) {
     let advice = match stored {
-        Stored::Topics(_) if arguments.filter.needs_origin() => {
-            Some("clients do not tell Kafka their name and host; use --where with an attribute")
-        }
+        Stored::Topics(_) if arguments.filter.needs_origin() => Some(
+            "clients tell Kafka their name and host only with record.origin=true; for other \
+             records, use --where with an attribute",
+        ),
         Stored::Topics(_) | Stored::Receivers(_) | Stored::Directories(_) => {
             arguments.filter.advice()
         }

@@ -25,6 +25,7 @@ use crate::tools::cli::filter::needle::Needle;
 use crate::tools::cli::filter::search::Search;
 use crate::tools::cli::filter::when::When;
 use crate::tools::cli::record_json::SEVERITY_NAME;
+use crate::tools::cli::record_origin::RecordOrigin;
 use crate::tools::inspect::survey::WalkedRecord;
 use crate::tools::inspect::timeline::Selector;
 
@@ -44,7 +45,8 @@ pub(crate) struct Filter {
     #[arg(long)]
     host: Option<String>,
     /// Only print records of clients with this "name" option. Records that a sidecar has collected
-    /// have the sidecar's name.
+    /// have the sidecar's name. In Kafka, it is the record's service, which record.origin=true
+    /// adds.
     #[arg(long)]
     name: Option<String>,
     /// Only print records whose message contains TEXT (not a regular expression).
@@ -168,11 +170,16 @@ impl Matcher {
     pub(crate) fn matches(&mut self, record: &RecordView<'_>, origin: Option<Origin<'_>>) -> bool {
         let Conditions { level, name, .. } = &*self.conditions;
         let has_level = |least| severity(record).is_some_and(|severity| severity >= least);
-        let has_name = |name: &String| origin.is_some_and(|it| it.name() == name.as_bytes());
+        let has_name = |name: &String| origin.is_none_or(|it| it.name() == name.as_bytes());
+        // This decodes the record, so it follows the cheaper tests.
+        let has_service = |name: &String| {
+            origin.is_some() || RecordOrigin::of(record).service() == Some(name.as_bytes())
+        };
 
         level.is_none_or(has_level)
             && name.as_ref().is_none_or(has_name)
             && self.matches_contents(record, origin)
+            && self.conditions.name.as_ref().is_none_or(has_service)
             && self.search.as_mut().is_none_or(|search| search.matches(record, &mut self.decoder))
     }
 

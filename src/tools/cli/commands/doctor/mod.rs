@@ -195,7 +195,7 @@ fn check_client(
     is_stopping: &AtomicBool,
 ) -> Result<(), Box<dyn Error>> {
     let nonce = getrandom::u64().map_err(|error| error.to_string())?;
-    config.set("name", &format!("{CLIENT_PREFIX}{nonce:016x}"))?;
+    config.rename(&format!("{CLIENT_PREFIX}{nonce:016x}"))?;
     config.set("level", "trace")?;
     config.make_temporary();
 
