@@ -143,7 +143,7 @@ fn clickhouse_stores_every_line() {
     assert_doctor(&env, &url, 0);
     assert_round_trip(&env, &mut logdrive(&env), &url, || {
         sql("SELECT message FROM logs WHERE `@timestamp` > now() - 3600 AND `log.level` != '' \
-             FORMAT JSONEachRow")
+             AND `service.name` = 'shop' FORMAT JSONEachRow")
     });
 }
 
@@ -224,12 +224,12 @@ fn hdfs_gets_every_line_once_through_kafka_and_a_killed_spark_job() {
     assert_eq!(count("_spark_metadata/1"), "0", "the kill came after the commit");
 
     let summary = succeed(&mut job());
-    assert!(summary.contains(&format!("{} records, 0 missing", sent.len())), "{summary}");
-    let mut read = spark_submit("tests/peers/read_parquet.py");
-    succeed(read.arg(format!("{to}/records")).arg(env.file("stored")));
+    assert!(summary.contains(&format!("\n{} rows", sent.len())), "{summary}");
+    let mut read = spark_submit("tests/peers/spark_sql.py");
+    succeed(read.arg(format!("SELECT text FROM parquet.`{to}/records`")).arg(env.file("stored")));
     let stored = fs::read_to_string(env.file("stored")).unwrap();
     let mut stored: Vec<Vec<u8>> =
-        json_lines(&stored).map(|text| text.as_str().unwrap().into()).collect();
+        json_lines(&stored).map(|row| row["text"].as_str().unwrap().into()).collect();
     stored.sort();
     sent.sort();
     assert_same_lines(&stored, &sent);

@@ -52,10 +52,10 @@ def witness(number):
 """
 
 
-def recipe(heading: str) -> str:
-    """Returns the first example below a heading."""
+def recipe(heading: str, number: int = 0) -> str:
+    """Returns an example below a heading, by default the first."""
     section = MIGRATION.read_text().split(f"# {heading}\n")[1]
-    return section.split("```")[1].partition("\n")[2]
+    return section.split("```")[2 * number + 1].partition("\n")[2]
 
 
 def peer(name: str) -> Path:
@@ -67,6 +67,14 @@ def peer(name: str) -> Path:
 def with_python_programs() -> dict[str, str]:
     [packages] = peer("python-programs").glob("lib/python*/site-packages")
     return {"PYTHONPATH": str(packages)}
+
+
+def with_spark() -> dict[str, str]:
+    return {
+        "PYSPARK_PYTHON": str(peer("spark") / "bin" / "python"),
+        "SPARK_LOCAL_IP": "127.0.0.1",
+        "JAVA_TOOL_OPTIONS": "-XX:TieredStopAtLevel=1 -XX:+UseSerialGC",
+    }
 
 
 def read(path: Path) -> str:
@@ -345,10 +353,21 @@ def test_the_recipe_for_dropwizard(tmp_path: Path, programs: Programs) -> None:
 
 def test_the_recipe_for_spark(tmp_path: Path, programs: Programs, receiver: Receiver) -> None:
     programs.write(recipe("Spark").replace("127.0.0.1:9092", receiver.address), "log4j2.properties")
-    job = programs.write("import pyspark\nwith pyspark.SparkContext() as spark: spark.range(3).count()")
-    programs_of_peer = peer("spark") / "bin"
-    command = [programs_of_peer / "spark-submit", "--master", "local[1]", "--conf", "spark.ui.enabled=false"]
-    command += ["--driver-class-path", jar(), job]
-    python = str(programs_of_peer / "python")
-    run(tmp_path, *command, SPARK_CONF_DIR=str(tmp_path), SPARK_LOCAL_IP="127.0.0.1", PYSPARK_PYTHON=python)
-    assert "Successfully stopped SparkContext" in receiver.drained()
+    programs.write(recipe("Spark", 1), "spark-defaults.conf")
+    # A barrier stage needs both executors.
+    source = "import pyspark\nwith pyspark.SparkContext() as spark: spark.range(2, numSlices=2).barrier().mapPartitions(iter).count()"
+    # The workers write below Spark's home.
+    [installed] = peer("spark").glob("lib/python*/site-packages/pyspark")
+    for name in ("bin", "jars", "python"):
+        (tmp_path / name).symlink_to(installed / name)
+
+    command = ["bin/spark-submit", "--master", "local-cluster[2,1,1024]", "--conf", "spark.ui.enabled=false"]
+    command += ["--conf", f"spark.executor.extraClassPath={jar()}", "--driver-class-path", jar(), programs.write(source)]
+    run(tmp_path, *command, SPARK_HOME=str(tmp_path), SPARK_CONF_DIR=str(tmp_path), SPARK_SCALA_VERSION="2.12", **with_spark())
+    receiver.drained()
+
+    def executors_of(message: str) -> str:
+        return " ".join(sorted(it["attributes"]["executor"] for it in receiver.records() if it["value"].startswith(message)))
+
+    assert executors_of("Successfully stopped SparkContext") == "driver"
+    assert re.fullmatch(r"(app-[\d-]+)/0 \1/1", executors_of("Running task"))

@@ -1,6 +1,5 @@
 #!/usr/bin/env python3
-"""A day's logs in Spark: a topic becomes Parquet by hour, with a count for each minute, and an
-account of every record.
+"""Copies a topic to a Parquet table that is partitioned by hour. docs/stores.md lists the columns.
 
 It reads `logdrive receive --consumers` as it reads Kafka:
 
@@ -8,10 +7,12 @@ It reads `logdrive receive --consumers` as it reads Kafka:
         examples/integrations/spark/job.py --servers localhost:9092 --topic app-logs --to logs
 
 Each receiver holds only its share of a topic, so list all of them in `--servers`. A checkpoint is
-valid for one set of receivers. The job exits with 1 if records are missing.
+valid for one set of receivers.
 
 `--to` takes what Spark takes: a folder, or hdfs://namenode/logs. Started again, the job goes on
-where it was. With --once it ends when it has read what is there.
+where it was. With --once it ends when it has read what is there, and prints the rows per minute.
+
+The job copies what the topic has. `logdrive verify` says whether that is all that was logged.
 """
 
 from __future__ import annotations
@@ -23,6 +24,19 @@ import sys
 from py4j.protocol import Py4JJavaError
 from pyspark.sql import Column, DataFrame, SparkSession
 from pyspark.sql import functions as f
+
+# The attributes that fill each column, in order of precedence. The first is left out of the column
+# `attributes`. The others are aliases, or the names that a JSON format uses.
+ATTRIBUTES_OF_COLUMN = {
+    "service": ["service.name", "service"],
+    "host": ["host.name", "host"],
+    "logger": ["logger", "log.logger", "otel.scope.name", "target"],
+    "trace_id": ["trace_id", "trace.id", "traceId", "otelTraceID"],
+    "span_id": ["span_id", "span.id", "spanId", "otelSpanID"],
+    "exception_type": ["exception.type", "error.type"],
+    "exception_message": ["exception.message", "error.message"],
+    "exception_stacktrace": ["exception.stacktrace", "error.stack_trace", "stack_trace"],
+}
 
 
 def header(name: str) -> Column:
@@ -70,32 +84,92 @@ def sources(spark: SparkSession, servers: str) -> list[str]:
 
 
 def records(spark: SparkSession, servers: str, topic: str) -> DataFrame:
-    """The records of a topic as they come. The first one of a batch says which ones are in it."""
+    """The Kafka records of a topic as they come."""
     read = spark.readStream.format("kafka").option("kafka.bootstrap.servers", servers)
     read = read.option("subscribe", topic).option("startingOffsets", "earliest")
+    return read.option("includeHeaders", True).load()
+
+
+def entry(key: Column, value: Column) -> Column:
+    return f.struct(key.alias("key"), value.alias("value"))
+
+
+def members(text: Column) -> Column:
+    """The members of a JSON object as a map, in which nested values stay JSON; empty for other text."""
+    parsed = f.when(text.startswith("{"), f.from_json(text, "map<string,string>"))
+    return f.coalesce(parsed, f.create_map())
+
+
+def header_entries() -> Column:
+    """The headers as text. The value of `logdrive.loss` is binary, and so becomes hexadecimal."""
+
+    def as_text(one: Column) -> Column:
+        text = f.when(one["key"] == "logdrive.loss", f.hex(one["value"])).otherwise(one["value"].cast("string"))
+        return entry(one["key"], text)
+
+    return f.coalesce(f.transform("headers", as_text), f.array())
+
+
+def message_name(document: Column) -> Column:
+    """The member that has the message, which `format=otel` calls the body."""
+    return f.when(document["severity_text"].isNotNull(), "body").otherwise("message")
+
+
+def member_entries(document: Column) -> Column:
+    """The attributes in a JSON value. The parts of an exception get dotted names, as in headers."""
+
+    def expand(one: Column) -> Column:
+        parts = f.map_entries(members(one["value"]))
+        dotted = f.transform(parts, lambda part: entry(f.concat_ws(".", one["key"], part["key"]), part["value"]))
+        is_exception = one["key"].isin("exception", "error") & (f.size(parts) > 0)
+        return f.when(is_exception, dotted).otherwise(f.array(one))
+
+    own = f.filter(f.map_entries(document), lambda one: ~one["key"].isin("severity", message_name(document)))
+    return f.flatten(f.transform(own, expand))
+
+
+def to_map(entries: Column) -> Column:
+    """A repeated name gets a suffix such as `_2`, as in logdrive's JSON formats."""
+    names = entries["key"]
+
+    def numbered(one: Column, index: Column) -> Column:
+        count = f.size(f.filter(f.slice(names, 1, index + 1), lambda name: name == one["key"]))
+        return entry(f.concat_ws("_", one["key"], f.when(count > 1, count)), one["value"])
+
+    are_distinct = f.size(f.array_distinct(names)) == f.size(names)
+    return f.map_from_entries(f.when(are_distinct, entries).otherwise(f.transform(entries, numbered)))
+
+
+def to_rows(stream: DataFrame) -> DataFrame:
+    """One row of the table for each Kafka record."""
+    stream = stream.withColumn("text", f.col("value").cast("string"))
+    stream = stream.withColumn("document", members(stream.text))
+    stream = stream.withColumn("entries", f.concat(header_entries(), member_entries(stream.document)))
+    stream = stream.withColumn("fields", to_map(stream.entries))
+
+    known = [
+        f.coalesce(*(stream.fields[name] for name in names)).alias(column)
+        for column, names in ATTRIBUTES_OF_COLUMN.items()
+    ]
+    in_columns = ["severity", "logdrive.id", *(names[0] for names in ATTRIBUTES_OF_COLUMN.values())]
+    others = f.map_filter("fields", lambda name, _: ~name.isin(in_columns))
     identity = header("logdrive.id")
-    return read.option("includeHeaders", True).load().select(
+    return stream.select(
         "timestamp",
         f.date_format("timestamp", "yyyy-MM-dd-HH").alias("hour"),
         header("severity").cast("string").alias("severity"),
-        f.col("value").cast("string").alias("text"),
+        "text",
         f.hex(f.substring(identity, 1, 16)).alias("run"),
         number(identity, 25, 8).alias("first_record"),
         number(identity, 33, 4).alias("record_count"),
+        f.coalesce(stream.document[message_name(stream.document)], "text").alias("message"),
+        *known,
+        # Every column must be nullable, or Spark could not read the files that lack it.
+        f.when(f.size("fields") > 0, others).alias("attributes"),
+        "key",
+        "partition",
+        "offset",
     )
-
-
-def missing(stored: DataFrame) -> int:
-    """Records that were logged before the last one of their run and are not there.
-
-    Each run of a program numbers its records from 0. What was taken twice stands there twice, and
-    counts once.
-    """
-    batches = stored.where("run is not null").select("run", "first_record", "record_count").distinct()
-    runs = batches.groupBy("run").agg(
-        (f.max(f.col("first_record") + f.col("record_count")) - f.sum("record_count")).alias("missing")
-    )
-    return runs.agg(f.sum("missing")).first()[0] or 0
 
 
 def main() -> None:
@@ -108,18 +182,21 @@ def main() -> None:
 
     spark = SparkSession.builder.appName("logdrive").getOrCreate()
     spark.conf.set("spark.sql.session.timeZone", "UTC")
+    # A numbered name can collide with another attribute's, which would stop the job for good.
+    spark.conf.set("spark.sql.mapKeyDedupPolicy", "LAST_WIN")
+
     parts = [records(spark, servers, arguments.topic) for servers in sources(spark, arguments.servers)]
-    write = functools.reduce(DataFrame.union, parts).writeStream.partitionBy("hour")
+    rows = to_rows(functools.reduce(DataFrame.union, parts))
+    write = rows.writeStream.partitionBy("hour")
     write = write.option("checkpointLocation", f"{arguments.to}/_checkpoint")
     trigger = {"availableNow": True} if arguments.once else {"processingTime": "1 minute"}
     write.trigger(**trigger).start(f"{arguments.to}/records").awaitTermination()
 
-    stored = spark.read.parquet(f"{arguments.to}/records")
+    # An empty table has no file from which Spark could infer the schema.
+    stored = spark.read.schema(rows.schema).parquet(f"{arguments.to}/records")
     minute = f.date_trunc("minute", "timestamp").alias("minute")
     stored.groupBy(minute, "severity").count().orderBy("minute", "severity").show(60, truncate=False)
-    absent = missing(stored)
-    print(f"{stored.count()} records, {absent} missing")
-    sys.exit(1 if absent else 0)
+    print(f"{stored.count()} rows in the table; `logdrive verify` checks the topic for losses and duplicates")
 
 
 if __name__ == "__main__":

@@ -100,7 +100,7 @@ fn consumer_gets_new_records_only_if_consumers_are_enabled() {
 }
 
 #[test]
-fn spark_reads_several_receivers_and_accounts_for_every_record() {
+fn spark_reads_every_record_of_several_receivers() {
     let env = TestEnv::new();
     let receivers = [0, 1].map(|at| ReceiverProcess::start(&env.receiver_dir(at), &ALLOWED));
     ship(&env, receivers[0].address, 0..5_000);
@@ -111,7 +111,7 @@ fn spark_reads_several_receivers_and_accounts_for_every_record() {
     let output = command.arg("--to").arg(env.file("parquet")).output().unwrap();
     let printed = String::from_utf8(output.stdout).unwrap();
     let errors = String::from_utf8_lossy(&output.stderr);
-    assert!(printed.contains("20000 records, 0 missing"), "{printed}{errors}");
+    assert!(printed.contains("\n20000 rows"), "{printed}{errors}");
     // The table has a row for each minute.
     let counts = printed.lines().filter_map(|row| row.split_once("|INFO    |"));
     let counts = counts.map(|(_, count)| count.trim_end_matches([' ', '|']).parse::<u32>());
