@@ -1,5 +1,6 @@
 """What newcomers are told to do, and the example."""
 
+import contextlib
 import os
 import pathlib
 import re
@@ -8,7 +9,7 @@ import subprocess
 import sys
 
 import pytest
-from conftest import BINARY, PATIENCE_SECONDS, wait_until
+from conftest import BINARY, PATIENCE_SECONDS, Programs, Receiver, wait_until
 from test_servers import Connection, listens
 
 PACKAGE = pathlib.Path(__file__).parent.parent
@@ -39,6 +40,59 @@ def test_every_program_of_the_readme_runs(programs, receiver, number):
     pytest.importorskip("loguru")
     programs.run(blocks("python")[number].replace("127.0.0.1:9092", receiver.address))
     assert receiver.verified()["records"] > 0
+
+
+def first_example(receiver: Receiver) -> str:
+    return blocks("python")[0].replace("127.0.0.1:9092/app-logs?", f"{receiver.address}/app-logs?close.deadline=50s&")
+
+
+def test_the_first_example_sends_uncaught_exceptions_and_no_debug_records(programs: Programs, receiver: Receiver) -> None:
+    failing = """
+import threading
+logging.getLogger().setLevel("DEBUG")
+logging.debug("scraped an item")
+thread = threading.Thread(target=lambda: 1 / 0)
+thread.start()
+thread.join()
+raise KeyError("sku")
+"""
+    job = programs.start(first_example(receiver) + failing)
+    assert "KeyError: 'sku'" in job.communicate(timeout=PATIENCE_SECONDS)[0]
+    assert job.returncode == 1
+
+    sent = sorted((it["severity"], it["attributes"].get("exception.type")) for it in receiver.records())
+    assert sent == [("FATAL", "builtins.KeyError"), ("FATAL", "builtins.ZeroDivisionError"), ("INFO", None)]
+
+
+@pytest.mark.parametrize(
+    "command", ["gunicorn --access-logfile - --bind unix:http.sock shop:wsgi", "uvicorn --lifespan off --uds http.sock shop:asgi"]
+)
+def test_the_listed_loggers_of_a_server_send_its_tracebacks_and_requests(programs: Programs, receiver: Receiver, command: str) -> None:
+    [listed] = re.findall(rf"^\| {command.split()[0]} \|(.*?)\|", (PACKAGE / "README.md").read_text(), re.MULTILINE)
+    application = f"""
+for name in {re.findall("`(.*?)`", listed)}:
+    logging.getLogger(name).addHandler(handler)
+
+def wsgi(environ, start_response):
+    raise KeyError("sku")
+
+async def asgi(scope, receive, send):
+    raise KeyError("sku")
+"""
+    programs.write(first_example(receiver) + application, "shop.py")
+    path = programs.folder / "http.sock"
+    with subprocess.Popen([sys.executable, "-m", *command.split()], cwd=programs.folder) as server:
+        try:
+            wait_until(lambda: listens(path), "the server listens")
+            with contextlib.closing(Connection(path)) as connection:
+                connection.request("GET", "/cart")
+                assert connection.getresponse().status == 500
+            wait_until(lambda: '"GET /cart' in "".join(receiver.messages()), "the request is logged")
+        finally:
+            server.terminate()
+
+    errors = [it["attributes"]["exception.type"] for it in receiver.records() if it["severity"] == "ERROR"]
+    assert errors == ["builtins.KeyError"]
 
 
 def test_the_program_of_getting_started_prints_what_the_page_shows(programs):
