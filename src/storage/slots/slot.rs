@@ -193,7 +193,7 @@ impl Slot {
         noted.end = noted.end.max(pending.end);
     }
 
-    /// Returns `None` if the slot's spool is in a configured directory, or if its destination is local.
+    /// Returns `None` if the spool is in a configured directory, or if the destination is local.
     fn new_backlog_marker(&self) -> Option<BacklogMarker> {
         let is_local = self.destination.as_ref().is_some_and(Destination::is_local);
         if is_local || self.notes.is_persistent || self.ring_dir != self.spool_dir {
