@@ -27,6 +27,8 @@ class Send:
     partitions: int = 6
     # None leaves the library's default.
     linger: str | None = "20ms"
+    # Adapters set this option.
+    poll_wake: bool = False
 
 
 @dataclasses.dataclass(frozen=True)
@@ -60,6 +62,12 @@ class Export:
 
 Case = Send | Receive | Otlp | Export
 
+
+def steady(rate: int, budget: Counts, poll_wake: bool) -> Send:
+    """Sends to Kafka with the default linger, for up to ten seconds."""
+    return Send("kafka", rate, min(10 * rate, 20_000), budget, linger=None, poll_wake=poll_wake)
+
+
 # A budget lists instructions, system calls, wire bytes and the delay in milliseconds.
 CASES: dict[str, Case] = {
     "receivers-full": Send("receivers", FULL, 100_000, Counts(2750, 0.02, 53, 30)),
@@ -75,7 +83,14 @@ CASES: dict[str, Case] = {
     "keyed64-100": Send("kafka", 100, 1000, Counts(70_000, 10.5, 388, 12), KEYS, 64),
     "keyed1000-100": Send("kafka", 100, 1000, Counts(70_000, 10.5, 392, 12), KEYS, 1000),
     "receivers-default": Send("receivers", 100, 1000, Counts(17_500, 3, 120, 60), linger=None),
-    "kafka-default": Send("kafka", 100, 1000, Counts(17_500, 3.4, 120, 60), linger=None),
+    "kafka-default": steady(100, Counts(17_500, 3.4, 120, 60, wake_ups=0.8), poll_wake=False),
+    "waking-10": steady(
+        10, Counts(80_000, 19, 290, 55, wake_ups=2.2, zeroed_bytes=2000), poll_wake=True
+    ),
+    "waking-100": steady(100, Counts(17_500, 3.2, 120, 55, wake_ups=0.33), poll_wake=True),
+    "waking-10k": steady(10_000, Counts(3100, 0.065, 56, 55, wake_ups=0.0035), poll_wake=True),
+    "polling-10": steady(10, Counts(88_000, 21, 290, 55, wake_ups=4.4), poll_wake=False),
+    "polling-10k": steady(10_000, Counts(3100, 0.07, 56, 55, wake_ups=0.009), poll_wake=False),
     "receive-2000": Receive(batch_records=2000, records=60_000, budget=Counts(instructions=1100)),
     "receive-2": Receive(batch_records=2, records=1000, budget=Counts(instructions=7200)),
     "otlp": Otlp(lines=100_000, budget=Counts(wire_bytes=22)),

@@ -22,6 +22,8 @@ def query(case: Send, work: Path, further_options: str) -> str:
     options["ring.dir"] = str(work / "ring")
     if case.linger:
         options["linger"] = case.linger
+    if case.poll_wake:
+        options["poll.wake"] = "true"
     if case.rate == FULL:
         options["spool.full"] = "block"
         options["ring.full"] = "block"

@@ -342,14 +342,39 @@ mod alarm {
     }
 
     #[test]
-    fn a_burst_turns_the_alarm_off() {
-        let mut fixture = Fixture::new("poll.wake=true");
-        fixture.poll_after(4_000);
+    fn a_large_slice_that_ends_by_its_linger_needs_no_further_polls() {
+        for (options, pause_ms) in [("poll.wake=true", 100), ("", 20)] {
+            let mut fixture = Fixture::new(options);
+            fixture.poll_after(300);
+            fixture.poll_after(0);
 
-        fixture.log(Severity::Info, &[b'x'; QUIET_BYTES]);
+            for records in 1..=10 {
+                fixture.log(Severity::Info, &[b'x'; 2 * QUIET_BYTES]);
+                fixture.poll_after(101);
 
-        assert_eq!(fixture.poll_after(0), Alarm::Off);
-        assert_eq!(fixture.process.arena.alarm(), Alarm::Off);
+                assert_eq!(fixture.process.batcher.progress.next_record, records);
+                assert_eq!(fixture.process.batcher.pause(), Duration::from_millis(pause_ms));
+            }
+        }
+    }
+
+    #[test]
+    fn a_burst_turns_the_alarm_off_and_shortens_the_pause() {
+        // These fill an eighth of the rings, half of a slice's bytes and half of its records.
+        for (limit, kibibytes) in
+            [("batch.bytes=512KiB", 160), ("batch.bytes=16KiB", 60), ("batch.records_max=100", 60)]
+        {
+            let mut fixture = Fixture::new(&format!("poll.wake=true&{limit}"));
+            fixture.poll_after(4_000);
+
+            for _ in 0..kibibytes {
+                fixture.log(Severity::Info, &[b'x'; 1024]);
+            }
+
+            assert_eq!(fixture.poll_after(0), Alarm::Off, "{limit}");
+            assert_eq!(fixture.process.arena.alarm(), Alarm::Off, "{limit}");
+            assert!(fixture.process.batcher.pause() <= Duration::from_millis(5), "{limit}");
+        }
     }
 
     #[test]
