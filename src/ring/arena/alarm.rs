@@ -87,6 +87,14 @@ impl AtomicAlarm {
         AlarmChange::between(old, new)
     }
 
+    /// Sets the alarm for a consumer that has read `before_drain` and then drained the rings.
+    /// Returns the alarm on which that consumer may rely.
+    pub(super) fn renew(&self, wanted: Alarm, before_drain: Alarm) -> (Alarm, AlarmChange) {
+        // Since the drain, a call may have lowered the alarm, or the arena may have been replaced.
+        let in_effect = before_drain.min(self.get());
+        (wanted.min(in_effect), self.set(wanted))
+    }
+
     /// Lowers the alarm if it is set for a record of `severity`, which the caller has published.
     pub(super) fn lower_for(&self, severity: Severity) -> AlarmChange {
         let highest = if severity >= Severity::Error { Alarm::Muted } else { Alarm::Errors };
@@ -153,8 +161,8 @@ mod loom_tests {
             let before = self.alarm.get();
             let tails = self.tails.each_ref().map(|tail| tail.load(Ordering::Acquire));
 
-            let relies_on = before.min(self.alarm.get()).min(wanted);
-            self.apply(self.alarm.set(wanted));
+            let (relies_on, change) = self.alarm.renew(wanted, before);
+            self.apply(change);
             Poll { tails, relies_on }
         }
 
