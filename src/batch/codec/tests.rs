@@ -62,6 +62,24 @@ fn levels_are_checked_and_work() {
     }
 }
 
+#[test]
+fn lz4_compresses_a_small_batch_like_a_merged_one_whatever_preceded_it() {
+    let lines = (0..1000).map(|number| format!("order {} took {number} ms\n", number * 7919));
+    let text = String::from_iter(lines).into_bytes();
+    let mut fast = Compressor::new(Codec::Lz4, None).unwrap();
+
+    for bytes in [4096, 1, 4097, 300, 20_000, 127, 128, 4095] {
+        let records = &text[..bytes];
+        let mut body = Vec::new();
+        fast.compress(records, &mut body).unwrap();
+        let mut merged = Vec::new();
+        super::lz4::Compressor::dense().compress(records, &[], &mut merged).unwrap();
+
+        assert_eq!(expand(Codec::Lz4, &body).unwrap(), records);
+        assert_eq!(body == merged, bytes <= 4096, "{bytes}");
+    }
+}
+
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(64))]
 
