@@ -53,6 +53,35 @@ fn an_idle_spool_returns_its_spare_segments_and_a_quiet_one_stays_small() {
     assert!(quiet <= 256 << 10, "{quiet}");
 }
 
+/// Commits `groups` of 50 kB at a time, and delivers them. Returns the spool's size each time.
+fn sizes_at_a_pace(groups: u32, period: Duration, times: u32) -> Vec<u64> {
+    let dir = private_dir().unwrap();
+    let (mut writer, mut reader) = create(dir.path(), INSTANCE, &Options::default()).unwrap();
+
+    let sizes = (0..times).map(|time| {
+        for _ in 0..groups {
+            commit(&mut writer, &[], &[(1, 50_000)]).unwrap();
+        }
+        writer.publish();
+        for frame in drain(&mut reader) {
+            reader.resolve(&frame, Resolution::Delivered);
+        }
+        reader.release();
+        writer.prepare(Moment(0).after(period * time));
+        reader.used_bytes()
+    });
+    sizes.collect()
+}
+
+#[test]
+fn steady_traffic_keeps_small_segments_and_the_same_bytes_in_bursts_get_full_ones() {
+    let steady = sizes_at_a_pace(1, Duration::from_millis(100), 150);
+    assert_eq!(steady.into_iter().max(), Some(MIB));
+
+    let bursts = sizes_at_a_pace(30, Duration::from_secs(3), 6);
+    assert_eq!(bursts.last(), Some(&(8 * MIB)), "{bursts:?}");
+}
+
 #[test]
 fn an_orphaned_spool_is_trimmed_to_its_contents() {
     for store in [StoreKind::Mapped, StoreKind::File] {
