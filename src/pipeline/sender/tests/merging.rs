@@ -49,3 +49,23 @@ fn keyed_records_arrive_once_and_in_order_through_kills_and_rejections() {
     }
     assert!(killed_in_flight > SEEDS, "{killed_in_flight}");
 }
+
+#[test]
+fn a_backlog_is_merged_only_if_its_frames_are_small_or_the_broker_is_far() {
+    const FRAMES: u64 = 100;
+    for (frame_bytes, rtt_ms, is_merged) in
+        [(50_000, 1, false), (50_000, 30, true), (15_000, 1, true)]
+    {
+        let mut harness = Harness::healthy("kafka", rtt_ms, 1 << 30, "&codec=none");
+        harness.network.lock().partitions = 6;
+        for _ in 0..FRAMES {
+            harness.commit(TOPIC, -1, ["x".repeat(frame_bytes)]);
+        }
+
+        harness.drain();
+
+        let batches = harness.sender.counters.sender().receivers[0].batches;
+        assert_eq!(harness.received().len() as u64, FRAMES);
+        assert_eq!(batches < FRAMES, is_merged, "{frame_bytes} bytes, {rtt_ms} ms: {batches}");
+    }
+}

@@ -8,7 +8,8 @@
 //! A batch takes up to `batch.bytes`, or up to [`GROWTH_MAX`] times that if there are too few
 //! partitions for the round trip, and is also limited by the link's measured rate. A backlog
 //! therefore drains in time proportional to its bytes. Merging keeps record order and identities,
-//! and recompresses in the sender thread, which the workers help with keyed records.
+//! and recompresses in the sender thread, which the workers help with keyed records. Large frames
+//! without keys are sent as they are stored, unless the round trip makes that slower.
 //!
 //! Two rules keep many partitions cheap, and `make wire` tests both by counts:
 //!
@@ -95,6 +96,11 @@ const NOT_LEADER_MAX: u32 = 3;
 const NOT_LEADER_DOUBLINGS_MAX: u32 = 3;
 /// The maximum number of spool frames, or parts of frames, that are merged into one Kafka batch.
 const RANGES_MAX: usize = 1024;
+/// Below this size, a frame is always merged with those that wait behind it, because a batch of its
+/// own costs the client and the broker more.
+const UNMERGED_BYTES_MIN: usize = 16 << 10;
+/// About how many stored bytes one core decompresses and compresses again in a second.
+const MERGED_BYTES_PER_SECOND: f64 = 50e6;
 /// The highest `batch.bytes_max` with which an earlier process can have sent a batch.
 const REJOINED_BYTES_MAX: usize = 1_000_000;
 /// The longest round-trip time at which one partition can sustain 2 Gbit/s, given five batches of
@@ -816,12 +822,14 @@ impl PartitionedRouter {
         };
 
         // Merge the following spool frames into the batch while they fit.
+        let merges = is_worth_merging(cx, topic, reserved.lane, bytes);
         let bytes_max = batch_bytes(cx, topic, reserved.lane);
         let mut selection = offer.selection.clone();
         let first_ms = offer.entry.first_ms;
         let mut records = offer.entry.record_count;
         cx.backlog.advance(&offer);
-        while selection.ranges.len() < RANGES_MAX
+        while merges
+            && selection.ranges.len() < RANGES_MAX
             && let Some(next) = cx.backlog.peek_after(&offer)
             && bytes + next.entry.body_bytes as usize <= bytes_max
             && records.saturating_add(next.entry.record_count) <= cx.settings.batch.records_max
@@ -1043,6 +1051,17 @@ fn fill_window(cx: &mut SenderContext, topics: &mut [&mut Topic]) {
     for (_, topic) in reading {
         topic.has_unread = true;
     }
+}
+
+/// Returns whether a backlog of frames of `bytes` drains faster on `lane` if they are merged.
+fn is_worth_merging(cx: &SenderContext, topic: &Topic, lane: LaneId, bytes: usize) -> bool {
+    let partitions = topic.count.map_or(1, |count| count.get() as usize);
+    let round_trip = cx.pool.balancer.round_trip(lane).unwrap_or_default();
+
+    // A broker serves a connection's requests in turn, and each has one batch for a partition.
+    let unmerged_bytes = bytes.saturating_mul(partitions);
+    let merged_bytes = (round_trip.as_secs_f64() * MERGED_BYTES_PER_SECOND) as usize;
+    bytes < UNMERGED_BYTES_MIN || unmerged_bytes < merged_bytes
 }
 
 /// Returns the target size, in compressed bytes, of a batch of `topic` on `lane`.
