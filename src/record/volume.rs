@@ -6,7 +6,7 @@
 //! framework's event, takes a pass over its attributes, so a large slice counts only a random
 //! sample of those.
 
-use std::collections::HashMap;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::record::directives::Origin;
@@ -85,7 +85,7 @@ struct Totals {
     tagged: Vec<Volume>,
     /// The counts of call sites without a descriptor. The key is a hash of the attributes that
     /// identify the site: its file and line, or else its logger name and format string.
-    labelled: HashMap<u64, SiteCount>,
+    labelled: BTreeMap<u64, SiteCount>,
     unidentified: Volume,
 }
 

@@ -98,10 +98,10 @@ impl Queue {
         }
     }
 
-    /// Returns whether there were any.
+    /// Returns whether there were any. The caller has just checked that `woken` is not lost.
     fn discard_wake_ups(&self) -> bool {
         let mut bytes = [0; 512];
-        let mut read = || self.woken.get().and_then(|mut end| end.read(&mut bytes));
+        let mut read = || self.woken.as_last_checked().and_then(|mut end| end.read(&mut bytes));
         let first = read().unwrap_or(0);
         while first == 512 && read().is_ok_and(|count| count == 512) {}
         first > 0
@@ -214,7 +214,7 @@ impl Poller {
         {
             descriptor::wait_readable([queue.woken.number(), queue.poll.as_raw_fd()], timeout_ms)?;
             // Without sockets, the kernel's queue can only report the wake-up.
-            if self.sockets.is_empty() && queue.discard_wake_ups() {
+            if self.sockets.is_empty() && !queue.woken.is_lost() && queue.discard_wake_ups() {
                 self.events.clear();
                 return Ok(());
             }

@@ -168,11 +168,15 @@ impl Spool {
         if let State::Open(source) = self.state { Some(*source) } else { None }
     }
 
-    fn queues(&self) -> Vec<(&QueueKey, QueueInfo)> {
-        match &self.state {
-            State::Open(source) => source.reader.queues().collect(),
-            State::Parked { queues, .. } => queues.iter().map(|(key, it)| (key, *it)).collect(),
-        }
+    fn queues(&self) -> impl Iterator<Item = (&QueueKey, QueueInfo)> {
+        let (mut open, mut parked) = match &self.state {
+            State::Open(source) => (Some(source.reader.queues()), None),
+            State::Parked { queues, .. } => (None, Some(queues.iter())),
+        };
+        std::iter::from_fn(move || match &mut open {
+            Some(open) => open.next(),
+            None => parked.as_mut()?.next().map(|(key, it)| (key, *it)),
+        })
     }
 
     fn queue(&self, key: &QueueKey) -> Option<QueueInfo> {
@@ -444,7 +448,7 @@ impl Backlog {
             .collect();
         let has_candidates = !unused.is_empty() || self.mailbox.adoption.has_adopted();
         let is_idle = |it: &Spool| {
-            it.used_at.is_none_or(|at| now.since(at) >= PARK_AFTER) || it.queues().is_empty()
+            it.used_at.is_none_or(|at| now.since(at) >= PARK_AFTER) || it.queues().next().is_none()
         };
         unused.retain(|it| it.is_restored && !it.is_loading(now) && is_idle(it));
 
@@ -652,7 +656,7 @@ impl Backlog {
     pub(super) fn lag(&self, wall_ms: i64, counts: impl Fn(&QueueKey) -> bool) -> Option<Duration> {
         let mut longest = None;
         for (id, spool) in &self.spools {
-            for (_, queue) in spool.queues().into_iter().filter(|(key, _)| counts(key)) {
+            for (_, queue) in spool.queues().filter(|(key, _)| counts(key)) {
                 let age = if *id == OWN {
                     self.now.since(self.arrivals.of(queue.oldest.first_record).unwrap_or(self.now))
                 } else {

@@ -12,7 +12,7 @@ use crate::ring::Arena;
 use crate::stats::blocked::{BlockedQueue, SenderSnapshot};
 use crate::stats::delivery::Delivery;
 use crate::stats::records::SenderCounts;
-use crate::stats::{Counters, SenderStats};
+use crate::stats::{Counters, ReceiverStats, SenderStats};
 use crate::storage::spool::{DropReason, ResolvedWatermark};
 
 /// Once a topic has been undeliverable for this long, its records no longer count towards the
@@ -56,7 +56,8 @@ impl Statistics {
 
         let mut earlier_losses = cx.backlog.earlier_losses.clone();
         earlier_losses.merge(&self.counters.batch.evicted_at_open.lock());
-        let mut stats = self.stats_in_memory(cx, router);
+        let addresses = cx.pool.addresses(|it| router.is_refused_by(cx.now, it));
+        let mut stats = self.stats_in_memory(cx, router, addresses.stats);
         stats.adopted_dropped = earlier_losses.total();
         let counts = self.add_spool_totals(cx, &mut stats);
 
@@ -71,7 +72,7 @@ impl Statistics {
         let delivery = Delivery {
             failures: router.failures(cx, &stats.receivers),
             earlier_losses,
-            servers: cx.pool.conditions(|it| router.is_refused_by(cx.now, it)),
+            servers: addresses.conditions,
             is_on_standby: cx.pool.hosts.is_on_standby(),
             lag: cx.backlog.lag(wall_ms, |_| true),
         };
@@ -91,7 +92,12 @@ impl Statistics {
     }
 
     /// Returns the statistics that no spool stores, such as retries.
-    fn stats_in_memory(&self, cx: &SenderContext, router: &Router) -> SenderStats {
+    fn stats_in_memory(
+        &self,
+        cx: &SenderContext,
+        router: &Router,
+        receivers: Vec<ReceiverStats>,
+    ) -> SenderStats {
         let SenderContext { backlog, settings, .. } = cx;
         let oldest_ms = backlog.queues().map(|(_, queue)| queue.oldest.first_ms).min();
         let mut stats = SenderStats {
@@ -103,6 +109,7 @@ impl Statistics {
             adopted_delivered: backlog.adopted_delivered,
             tls_unverified: settings.tls.insecure_skip_verification,
             sasl_cleartext: settings.sasl.insecure_cleartext,
+            receivers,
             ..cx.pool.stats()
         };
 
