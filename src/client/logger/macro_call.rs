@@ -9,9 +9,9 @@ use crate::client::logger::site_writer::Envelope;
 use crate::client::site::{PackedKinds, Site};
 use crate::primitives::error::Code;
 use crate::record::Severity;
-use crate::record::site::{Raw, SiteId, VALUES_MAX};
+use crate::record::site::{Raw, VALUES_MAX};
 use crate::record::statement::Argument;
-use crate::ring::cursor::leaf::{self, Outcome, Statement, Unconfirmed};
+use crate::ring::cursor::leaf::{self, Head, Outcome, SplitValues, Statement, Unconfirmed};
 
 /// The values of a call, in the form that the leaf takes.
 ///
@@ -138,7 +138,9 @@ impl Logger {
     ) -> Result<(), Code> {
         match leaf::write(self.writer.key, statement) {
             Outcome::Logged => Ok(()),
-            Outcome::Declined => self.log_declined(statement),
+            Outcome::Declined => {
+                self.log_declined(&statement.head, &statement.words, &statement.texts)
+            }
             Outcome::Unconfirmed(record) => self.log_unconfirmed(statement, record),
         }
     }
@@ -153,39 +155,38 @@ impl Logger {
         if record.confirm() {
             return Ok(());
         }
-        self.log_declined(statement)
+        self.log_declined(&statement.head, &statement.words, &statement.texts)
     }
 
-    /// Continues a call that the leaf has declined. It is short for one that is suppressed, and is
-    /// not inlined, so that the leaf can end with a tail call.
+    /// Continues a call that the leaf has declined. All leaves share this code, because the last
+    /// calls of a chunk would each find a copy of their own missing from the caches.
+    ///
+    /// It is short for a call that is suppressed, and is not inlined, so that the leaf can end with
+    /// a tail call.
     #[inline(never)]
-    fn log_declined<const N: usize, const S: usize>(
-        &self,
-        statement: &Statement<'_, N, S>,
-    ) -> Result<(), Code> {
-        if Handle(self.writer.key).suppress(statement.severity, statement.id) {
+    fn log_declined(&self, head: &Head, words: &[u64], texts: &[&[u8]]) -> Result<(), Code> {
+        if Handle(self.writer.key).suppress(head.severity, head.id) {
             return Ok(());
         }
-        self.log_generally(statement)
+        self.log_generally(head, words, texts)
     }
 
     /// It is apart from `log_declined`, so that a suppressed call needs no stack frame.
     #[inline(never)]
-    fn log_generally<const N: usize, const S: usize>(
-        &self,
-        statement: &Statement<'_, N, S>,
-    ) -> Result<(), Code> {
-        statement.erase_canary();
-        self.log_raw(statement.severity, statement.id, &statement.to_raw())
-    }
-
-    /// The part of the general path that all numbers of values share, and so is not inlined.
-    #[inline(never)]
-    fn log_raw(&self, severity: Severity, id: SiteId, values: &[Raw<'_>]) -> Result<(), Code> {
-        if Handle(self.writer.key).log_registered(severity, id, values) {
+    fn log_generally(&self, head: &Head, words: &[u64], texts: &[&[u8]]) -> Result<(), Code> {
+        head.erase_canary();
+        let values = SplitValues { id: head.id, words, texts };
+        if Handle(self.writer.key).log_registered(head.severity, head.id, values) {
             return Ok(());
         }
-        self.site_writer(Envelope::default()).log_registered(severity, id, values)
+        self.log_unbound(head.severity, values)
+    }
+
+    /// Logs a call that no binding serves. It is not inlined, so that other calls need less stack.
+    #[inline(never)]
+    fn log_unbound(&self, severity: Severity, values: SplitValues<'_>) -> Result<(), Code> {
+        let Some(route) = self.call_filter().route_site(severity, values.id) else { return Ok(()) };
+        self.site_writer(Envelope::default()).push(route, values.id, values)
     }
 
     /// Logs a call for whose types `site` has no ID. Inlining it would enlarge every call site.

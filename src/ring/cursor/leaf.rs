@@ -12,7 +12,7 @@
 use std::ptr;
 use std::sync::atomic::{Ordering, compiler_fence};
 
-use crate::record::site::{self, Raw, SiteId};
+use crate::record::site::{self, SiteId, Values};
 use crate::record::{self, Severity};
 use crate::ring::cursor::{AHEAD_BYTES, Binding, Busy, Cursor, LEAF_BYTES, TABLE};
 use crate::ring::layout;
@@ -36,11 +36,9 @@ const BLOCK_BYTES: usize = 32;
 /// Whether a short string is copied as a whole block. Miri and loom do not model such a read.
 const COPIES_BLOCKS: bool = cfg!(all(target_arch = "x86_64", not(any(miri, loom))));
 
-/// A call of a registered call site with `N` values, of which at most `S` have a variable length.
-///
-/// It is one structure, so that one register keeps all of it for the general path.
+/// The part of a [`Statement`] that does not depend on its values.
 #[repr(C)]
-pub(crate) struct Statement<'a, const N: usize, const S: usize> {
+pub(crate) struct Head {
     /// In the call site's stack frame, it spares the leaf one of its own. As the first field, it
     /// needs no register for its address.
     canary: StackCanary,
@@ -48,10 +46,47 @@ pub(crate) struct Statement<'a, const N: usize, const S: usize> {
     pub(crate) severity: Severity,
     /// The bit of `severity` in `Grant::severities`. At most call sites it is a constant.
     severity_bit: u8,
+}
+
+impl Head {
+    /// Call this before the general path. An abandoned call may have left its canary at the same
+    /// address, and would seem to be still running.
+    pub(crate) fn erase_canary(&self) {
+        self.canary.erase();
+    }
+}
+
+/// The values of a [`Statement`], in a form that the general path takes.
+#[derive(Clone, Copy)]
+pub(crate) struct SplitValues<'a> {
+    pub(crate) id: SiteId,
+    pub(crate) words: &'a [u64],
+    pub(crate) texts: &'a [&'a [u8]],
+}
+
+impl Values for SplitValues<'_> {
+    #[inline(always)]
+    fn words(&self) -> impl ExactSizeIterator<Item = u64> {
+        self.words.iter().copied()
+    }
+
+    #[inline(always)]
+    fn bytes(&self, at: usize) -> Option<&[u8]> {
+        let index = self.id.variable().position(|it| it == at)?;
+        self.texts.get(index).copied()
+    }
+}
+
+/// A call of a registered call site with `N` values, of which at most `S` have a variable length.
+///
+/// It is one structure, so that one register keeps all of it for the general path.
+#[repr(C)]
+pub(crate) struct Statement<'a, const N: usize, const S: usize> {
+    pub(crate) head: Head,
     /// The bits of each fixed-size value, and the length of each other one.
-    words: [u64; N],
+    pub(crate) words: [u64; N],
     /// The variable-length values in their order. Any further elements are empty.
-    texts: [&'a [u8]; S],
+    pub(crate) texts: [&'a [u8]; S],
 }
 
 impl<'a, const N: usize, const S: usize> Statement<'a, N, S> {
@@ -65,22 +100,8 @@ impl<'a, const N: usize, const S: usize> Statement<'a, N, S> {
         texts: [&'a [u8]; S],
     ) -> Self {
         let severity_bit = 1 << severity as u8;
-        Self { canary: StackCanary::new(), id, severity, severity_bit, words, texts }
-    }
-
-    /// Call this before the general path. An abandoned call may have left its canary at the same
-    /// address, and would seem to be still running.
-    pub(crate) fn erase_canary(&self) {
-        self.canary.erase();
-    }
-
-    /// Returns the values in the form that the general path takes.
-    pub(crate) fn to_raw(&self) -> [Raw<'a>; N] {
-        let mut raw = self.words.map(Raw::Word);
-        for (at, text) in self.id.variable().zip(self.texts) {
-            raw[at] = Raw::Bytes(text);
-        }
-        raw
+        let head = Head { canary: StackCanary::new(), id, severity, severity_bit };
+        Self { head, words, texts }
     }
 
     /// Returns the size of the frame without its padding, unless it is too large for the leaf.
@@ -106,9 +127,9 @@ impl<'a, const N: usize, const S: usize> Statement<'a, N, S> {
             put(frame, 0, payload_bytes.to_le_bytes());
             put(frame, TICKS_AT, ticks.to_le_bytes());
             put(frame, HEADS_AT, heads.to_le_bytes());
-            put(frame, SEVERITY_AT, [self.severity as u8]);
+            put(frame, SEVERITY_AT, [self.head.severity as u8]);
             put(frame, PARTS_AT, [0; 4]);
-            put(frame, SITE_AT, site::call_head(self.id, N).to_le_bytes());
+            put(frame, SITE_AT, site::call_head(self.head.id, N).to_le_bytes());
         }
 
         for at in 0..N {
@@ -227,11 +248,11 @@ pub(crate) fn write<'a, const N: usize, const S: usize>(
     // The processor fetches the following code during this slow instruction. Unless the result is
     // opaque, its two halves keep a register each.
     let ticks = opaque(tsc::ticks());
-    let Some(held) = Held::find(key, statement.severity_bit, &statement.canary) else {
+    let Some(held) = Held::find(key, statement.head.severity_bit, &statement.head.canary) else {
         return declined();
     };
     let cursor = held.busy.0;
-    if !held.is_valid() || statement.id.index() >= held.binding.leaf_sites {
+    if !held.is_valid() || statement.head.id.index() >= held.binding.leaf_sites {
         return declined();
     }
 
@@ -427,7 +448,7 @@ pub(crate) mod interruption {
 mod tests {
     use super::*;
     use crate::primitives::ids::StreamId;
-    use crate::record::site::{Descriptor, Dialect, Kind, Location, Values};
+    use crate::record::site::{Descriptor, Dialect, Kind, Location, Raw};
 
     const STREAM: StreamId = StreamId(0x0102);
     const TICKS: u64 = 0x1122_3344_5566_7788;
@@ -452,7 +473,7 @@ mod tests {
         descriptor.register(&Vec::from_iter(values.iter().map(kind_of))).unwrap()
     }
 
-    fn general_frame(id: SiteId, values: &[Raw<'_>]) -> Vec<u8> {
+    fn general_frame(id: SiteId, values: impl Values) -> Vec<u8> {
         let mut out = [0; 4 * LEAF_BYTES];
         let bytes = site::encode_record(&mut out, Severity::Warn, STREAM, TICKS, id, values);
         let bytes = bytes.unwrap();
@@ -472,7 +493,7 @@ mod tests {
         }
         let statement = Statement::<N, S>::new(id, Severity::Warn, words, texts);
         let expected = general_frame(id, values);
-        assert_eq!(general_frame(id, &statement.to_raw()), expected);
+        assert_eq!(general_frame(id, SplitValues { id, words: &words, texts: &texts }), expected);
         let Some(bytes) = statement.frame_bytes() else {
             return assert!(expected.len() > LEAF_BYTES - BLOCK_BYTES);
         };
