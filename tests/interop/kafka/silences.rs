@@ -1,4 +1,5 @@
-//! With `poll.wake`, real lines reach Apache Kafka exactly once through silences, bursts and kills.
+//! With `poll.wake`, real lines reach Apache Kafka exactly once through silences, changing rates
+//! and kills.
 
 use std::fs;
 use std::io::{BufRead, BufReader, Lines, Write};
@@ -9,7 +10,7 @@ use std::time::Duration;
 use logdrive::{Client, Severity};
 
 use crate::kafka::chaos::{DEADLINE, wait_until};
-use crate::kafka::peers::{Peer, consume};
+use crate::kafka::peers::{LONG_SESSION, Peer, consume};
 use crate::support::scale::scaled;
 use crate::support::test_env::{TestEnv, assert_same_lines};
 use crate::support::{lines, wait};
@@ -18,6 +19,8 @@ const URL: &str = "SILENCES_URL";
 const DIR: &str = "SILENCES_DIR";
 /// A batcher that polls wakes at least five times in this period.
 const SLEEP: Duration = Duration::from_millis(600);
+/// The period of a paced application's calls.
+const TICK: Duration = Duration::from_millis(10);
 
 /// A process that logs lines on request. It is killed when dropped.
 struct Application {
@@ -41,6 +44,14 @@ impl Application {
         writeln!(self.child.stdin.as_mut().unwrap(), "{severity} {next} {count}").unwrap();
         assert!(self.answers.any(|line| line.unwrap().ends_with("logged")));
         *next += count;
+    }
+
+    /// Logs `rate` lines a second for several lingers, or more slowly on a busy machine.
+    fn log_steadily(&mut self, next: &mut usize, rate: usize) {
+        for _ in 0..40 {
+            self.log("info", next, rate * TICK.as_millis() as usize / 1000);
+            std::thread::sleep(TICK);
+        }
     }
 
     fn await_sleep(&self) {
@@ -73,20 +84,26 @@ fn all_lines(dir: &Path) -> Vec<Vec<u8>> {
     files.iter().flat_map(|file| lines::lines_of(&fs::read(file).unwrap())).collect()
 }
 
-#[test]
-fn a_client_that_sleeps_delivers_each_line_once() {
-    let mut kafka = Peer::kafka("kafka-4", 1, &[]);
-    kafka.execute("create silences 1 1");
-    let env = TestEnv::new();
+/// Returns a broker, and the URL of its topic.
+fn start_broker(env: &TestEnv, partitions: u32) -> (Peer, String) {
+    let mut kafka = Peer::kafka("kafka-4", 1, &[LONG_SESSION]);
+    kafka.execute(&format!("create silences {partitions} 1"));
     let url = format!(
         "kafka://{}/silences?name=silences&poll.wake=true&ring.full=block&ring.full_deadline=60s\
          &ring.dir={}",
         kafka.bootstrap,
         env.ring_dir().display()
     );
-    let mut expected = all_lines(env.disk());
+    (kafka, url)
+}
+
+#[test]
+fn a_client_that_sleeps_delivers_each_line_once() {
+    let env = TestEnv::new();
+    let (kafka, url) = start_broker(&env, 1);
+    let lines = all_lines(env.disk());
     let runs = scaled(3, 12) as usize;
-    let burst = expected.len() / runs / 2;
+    let burst = lines.len() / runs / 2;
 
     let mut next = 0;
     for run in 0..runs {
@@ -102,13 +119,48 @@ fn a_client_that_sleeps_delivers_each_line_once() {
         application.log("info", &mut next, burst - 1);
     }
 
-    let client = Client::open(&url).unwrap();
+    recover_and_check(&kafka, &url, &lines, next);
+}
+
+#[test]
+fn a_client_whose_rate_changes_delivers_each_line_once() {
+    let env = TestEnv::new();
+    let (mut kafka, url) = start_broker(&env, 6);
+    let mut rates = [100, 10_000, 50_000, 1000];
+
+    let mut next = 0;
+    for run in 0..scaled(4, 12) {
+        // Every other run leaves a backlog of all sizes of batches, some of them in flight.
+        let has_outage = run % 2 == 1;
+        let mut application = Application::start(&url, env.disk());
+        application.log_steadily(&mut next, 10_000);
+        if has_outage {
+            kafka.execute("freeze 1");
+        }
+        for rate in rates {
+            application.log_steadily(&mut next, rate);
+        }
+
+        // Each run is killed at another rate.
+        drop(application);
+        rates.rotate_left(1);
+        if has_outage {
+            kafka.execute("thaw 1");
+        }
+    }
+
+    recover_and_check(&kafka, &url, &all_lines(env.disk()), next);
+}
+
+/// Checks that the topic gets exactly `count` records, which go through `lines` in a cycle.
+fn recover_and_check(kafka: &Peer, url: &str, lines: &[Vec<u8>], count: usize) {
+    let client = Client::open(url).unwrap();
     wait_until(|| client.adoption_done() && client.stats().sender.stored == 0);
     client.close(DEADLINE).unwrap();
 
     let consumed = consume(&kafka.bootstrap, "silences");
     let mut found = Vec::from_iter(consumed.into_iter().map(|record| record.value));
-    expected.truncate(next);
+    let mut expected = Vec::from_iter(lines.iter().cycle().take(count).cloned());
     // A run's lines may overtake those that it recovers.
     found.sort();
     expected.sort();
@@ -129,8 +181,8 @@ fn child_process() {
         let first: usize = words[1].parse().unwrap();
         let count: usize = words[2].parse().unwrap();
 
-        for line in &lines[first..first + count] {
-            client.log(severity, line).unwrap();
+        for index in first..first + count {
+            client.log(severity, &lines[index % lines.len()]).unwrap();
         }
         println!("logged");
     }
