@@ -35,7 +35,7 @@ class Sender:
     output: str
     # A Kafka producer's properties, or OpenTelemetry's environment variables.
     settings: dict[str, str] = dataclasses.field(default_factory=dict)
-    # The one mode that it takes part in, if not in both.
+    # `cost` or `outage`, unless it takes part in both.
     only: str | None = None
 
 
@@ -65,14 +65,21 @@ LOGDRIVE = Sender("logdrive", "logdrive")
 ACCELERATED = Sender("logdrive, `accelerate()`", "accelerated", only="cost")
 OTEL = Sender("OpenTelemetry", "otel", OTEL_GZIP, only="cost")
 OTEL_DEFAULTS = Sender("OpenTelemetry, defaults", "otel")
+RDKAFKA = Sender("librdkafka", "kafka", LIBRDKAFKA, only="cost")
+RSYSLOG_BUFFERED = Sender("rsyslog, buffered file", "buffered-file", LIBRDKAFKA)
+# It shows the cost of the service's own loop and of spdlog's formatting.
+NULL_SINK = Sender("null sink", "null")
+
+KAFKA_TLS = "Kafka with TLS"
+RECEIVERS = "three receivers"
 
 ROUTES = {
     ("spdlog", "Kafka"): [
         LOGDRIVE,
-        Sender("librdkafka", "kafka", LIBRDKAFKA, only="cost"),
+        RDKAFKA,
         Sender("librdkafka, defaults", "kafka"),
         Sender("rsyslog, flushed file", "flushed-file", LIBRDKAFKA),
-        Sender("rsyslog, buffered file", "buffered-file", LIBRDKAFKA),
+        RSYSLOG_BUFFERED,
     ],
     ("Logback", "Kafka"): [
         LOGDRIVE,
@@ -103,8 +110,33 @@ ROUTES = {
     ("Python", "OTLP"): [LOGDRIVE, ACCELERATED, OTEL, OTEL_DEFAULTS],
 }
 
+# librdkafka is the closest peer, so the mode `cost` compares these in more detail.
+DETAILED = [
+    Contender("spdlog", "Kafka", LOGDRIVE),
+    Contender("spdlog", "Kafka", RDKAFKA),
+    Contender("spdlog", "Kafka", NULL_SINK),
+    Contender("spdlog", KAFKA_TLS, LOGDRIVE),
+    Contender("spdlog", KAFKA_TLS, RDKAFKA),
+]
+# rsyslog's Kafka client cannot spread its records over independent receivers.
+CATCHING_UP = [
+    Contender("spdlog", "Kafka", LOGDRIVE),
+    Contender("spdlog", "Kafka", RSYSLOG_BUFFERED),
+    Contender("spdlog", RECEIVERS, LOGDRIVE),
+]
+
 
 def contenders_of(mode: str) -> list[Contender]:
+    if mode == "catch-up":
+        return CATCHING_UP
+
+    contenders = on_all_routes(mode)
+    if mode == "cost":
+        contenders += [one for one in DETAILED if one not in contenders]
+    return contenders
+
+
+def on_all_routes(mode: str) -> list[Contender]:
     return [
         Contender(framework, protocol, sender)
         for (framework, protocol), senders in ROUTES.items()

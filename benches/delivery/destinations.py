@@ -4,15 +4,18 @@ import abc
 import gzip
 import importlib
 import queue
+import re
+import socket
 import sys
 import threading
 import time
+import urllib.request
 from collections.abc import Iterator
 from http import HTTPStatus
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Any
 
-from contenders import Contender
+from contenders import KAFKA_TLS, RECEIVERS, Contender
 from rig import PEERS, ROOT, Rig
 from workload import NANOS_PER_MILLI, RECORD_NUMBER
 
@@ -22,14 +25,17 @@ FETCH_RECORDS_MAX = 50_000
 FETCH_SECONDS_MAX = 60
 
 
-class Destination(abc.ABC):
-    def __init__(self, rig: Rig, port: int) -> None:
-        self.link, [self.address] = rig.link([port])
+class Destination:
+    def __init__(self, rig: Rig, *ports: int) -> None:
+        self.link, addresses = rig.link(list(ports))
+        self.address = ",".join(addresses)
         self.link.ask(ROUND_TRIP_MS)
 
     def wire_bytes(self) -> int:
         return int(self.link.ask(ROUND_TRIP_MS))
 
+
+class Readable(Destination, abc.ABC):
     def new_arrivals(self) -> Iterator[tuple[int, int]]:
         """The number of each new record, and its arrival on the monotonic clock, in ns."""
         for payload, arrival in self.new_payloads():
@@ -41,17 +47,49 @@ class Destination(abc.ABC):
         """What has arrived since the last call, uncompressed, with its time."""
 
 
-class KafkaTopic(Destination):
+class Receivers(Destination):
+    def __init__(self, rig: Rig, binary: str) -> None:
+        self.metrics: list[str] = []
+        self.opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+        ports = [self.start(rig, binary, number) for number in range(3)]
+        super().__init__(rig, *ports)
+
+    def start(self, rig: Rig, binary: str, number: int) -> int:
+        """Returns the new receiver's port."""
+        # The socket keeps the port from others, and its option lets the receiver bind it too.
+        reserved = rig.enter_context(socket.socket())
+        reserved.bind(("127.0.0.1", 0))
+        reserved.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        metrics = f"127.0.0.1:{reserved.getsockname()[1]}"
+        self.metrics.append(f"http://{metrics}/metrics")
+
+        place = ["--listen", "127.0.0.1:0", "--dir", rig.dir / f"receiver{number}"]
+        child = rig.start(binary, "receive", *place, "--metrics", metrics)
+        return int(child.read().split("127.0.0.1:")[1].split()[0])
+
+    def stored_records(self) -> int:
+        total = 0
+        for url in self.metrics:
+            with self.opener.open(url) as page:
+                [count] = re.findall(rb"(?m)^logdrive_received_records_total (\d+)", page.read())
+            total += int(count)
+        return total
+
+
+class KafkaTopic(Readable):
     def __init__(self, rig: Rig, port: int, cluster: Any, topic: str) -> None:
         super().__init__(rig, port)
         self.cluster = cluster
         self.topic = topic
         self.offsets = [0] * PARTITIONS
 
-    def new_payloads(self) -> Iterator[tuple[bytes, int]]:
+    def stored_records(self) -> int:
         ends = self.cluster.wait(lambda: self.cluster.end_offsets(self.topic), "no end offsets")
+        return int(sum(ends))
+
+    def new_payloads(self) -> Iterator[tuple[bytes, int]]:
         monotonic_zero = time.time_ns() - time.monotonic_ns()
-        for record in self.fetch(sum(ends) - sum(self.offsets)):
+        for record in self.fetch(self.stored_records() - sum(self.offsets)):
             self.offsets[record.partition()] = record.offset() + 1
             _, appended_ms = record.timestamp()
             yield record.value(), appended_ms * NANOS_PER_MILLI - monotonic_zero
@@ -117,12 +155,12 @@ class OtlpHandler(BaseHTTPRequestHandler):
         return data
 
 
-class OtlpServer(ThreadingHTTPServer, Destination):
+class OtlpServer(ThreadingHTTPServer, Readable):
     """Only stores the requests during a run, to leave the cores to the sender."""
 
     def __init__(self, rig: Rig) -> None:
         ThreadingHTTPServer.__init__(self, ("127.0.0.1", 0), OtlpHandler)
-        Destination.__init__(self, rig, self.server_port)
+        Readable.__init__(self, rig, self.server_port)
         self.is_down = False
         self.requests: queue.SimpleQueue[tuple[bytes, bool, int]] = queue.SimpleQueue()
         threading.Thread(target=self.serve_forever, daemon=True).start()
@@ -134,24 +172,33 @@ class OtlpServer(ThreadingHTTPServer, Destination):
 
 
 class Servers:
-    """One Kafka broker and the OTLP servers, as far as the contenders need them."""
+    """One Kafka broker, the receivers and the OTLP servers, as far as the contenders need them."""
 
-    def __init__(self, rig: Rig, contenders: list[Contender]) -> None:
+    def __init__(self, rig: Rig, contenders: list[Contender], binary: str) -> None:
         self.otlp = {one.topic: OtlpServer(rig) for one in contenders if one.protocol == "OTLP"}
         self.destinations: dict[str, Destination] = dict(self.otlp)
         self.cluster: Any = None
 
-        topics = [one.topic for one in contenders if one.protocol == "Kafka"]
+        for one in contenders:
+            if one.protocol == RECEIVERS:
+                self.destinations[one.topic] = Receivers(rig, binary)
+
+        security = {"Kafka": "PLAINTEXT", KAFKA_TLS: "SSL"}
+        topics = {one.topic: security[one.protocol] for one in contenders if one.protocol in security}
         if topics:
             self.start_kafka(rig, topics)
 
-    def start_kafka(self, rig: Rig, topics: list[str]) -> None:
+    def start_kafka(self, rig: Rig, topics: dict[str, str]) -> None:
+        """`topics` has the security protocol of each."""
         # A client connects to the address that its listener advertises, so each proxy needs one.
-        listeners = [f"PROXIED{number}" for number in range(len(topics))]
-        protocols = [f"{name}:PLAINTEXT" for name in ["CONTROLLER", "PLAINTEXT", *listeners]]
+        listeners = {f"PROXIED{number}": kind for number, kind in enumerate(topics.values())}
+        protocols = ["CONTROLLER:PLAINTEXT", "PLAINTEXT:PLAINTEXT"]
+        protocols += [f"{name}:{kind}" for name, kind in listeners.items()]
         settings = [
             f"test.listeners={','.join(listeners)}",
             f"listener.security.protocol.map={','.join(protocols)}",
+            "ssl.keystore.type=PEM",
+            f"ssl.keystore.location={rig.keystore}",
             "num.network.threads=1",
             "log.message.timestamp.type=LogAppendTime",
         ]

@@ -18,17 +18,19 @@ import time
 from collections.abc import Iterator
 from pathlib import Path
 
-from contenders import Contender
-from cpu import cpu_nanos
-from destinations import Destination
+from contenders import NULL_SINK, Contender
+from destinations import Destination, Readable
+from process import cpu_nanos, memory_mib
 from programs import Programs
 from workload import NANOS_PER_SECOND, Load
 
-CALLS_MAX = 1_000_000
+CALLS_MAX = 4_000_000
 TIMES_PER_CALL = 3
 TIME_BYTES = 8
 # Services that start together are up to this far apart, so that they do not wake together.
 STAGGER_NANOS = 100_000_000
+# Writing a long schedule takes time, and a service that starts late would log a burst.
+SCHEDULING_NANOS_PER_CALL = 500
 # How far a service may be behind its schedule at the end.
 GRACE_SECONDS = 0.2
 ANSWER_SECONDS_MAX = 130
@@ -78,8 +80,8 @@ class Driver:
         with self.calls.open("wb") as file:
             file.truncate(CALLS_MAX * TIMES_PER_CALL * TIME_BYTES)
 
-    def spawn(self, command: list[str]) -> subprocess.Popen[str]:
-        environment = {**self.commands.environment, "CALLS": str(self.calls)}
+    def spawn(self, command: list[str], **variables: str) -> subprocess.Popen[str]:
+        environment = {**self.commands.environment, **variables, "CALLS": str(self.calls)}
         pipe = subprocess.PIPE
         with self.errors.open("a") as errors:
             return subprocess.Popen(
@@ -89,8 +91,8 @@ class Driver:
     def processes(self) -> Iterator[subprocess.Popen[str]]:
         return filter(None, [self.service, self.agent])
 
-    def start(self) -> None:
-        self.service = self.spawn(self.commands.service)
+    def start(self, **variables: str) -> None:
+        self.service = self.spawn(self.commands.service, **variables)
         self.wait_until_ready()
         if self.commands.agent and not self.agent:
             self.agent = self.spawn(self.commands.agent)
@@ -120,7 +122,11 @@ class Driver:
         nanos = sum(cpu_nanos(process.pid) for process in self.processes())
         return Usage(nanos, self.destination.wire_bytes())
 
-    def begin(self, load: Load, seed: int = 0) -> None:
+    def memory_mib(self) -> float:
+        return sum(memory_mib(process.pid, self.calls) for process in self.processes())
+
+    def begin(self, load: Load, seed: int = 0) -> int:
+        """Returns the time from which the calls are due."""
         assert self.service
         schedule = load.schedule(seed)
         count = len(schedule)
@@ -129,6 +135,7 @@ class Driver:
         self.numbers = range(self.numbers.stop, self.numbers.stop + count)
 
         start = time.monotonic_ns() + STAGGER_NANOS + random.randrange(STAGGER_NANOS)
+        start += count * SCHEDULING_NANOS_PER_CALL
         times = array.array("q", [0]) * (count * TIMES_PER_CALL)
         times[::TIMES_PER_CALL] = array.array("q", [start + due for due in schedule])
         with self.calls.open("r+b") as file:
@@ -136,6 +143,7 @@ class Driver:
 
         deadline = start + round((load.seconds + GRACE_SECONDS) * NANOS_PER_SECOND)
         print(self.numbers.start, count, deadline, file=self.service.stdin, flush=True)
+        return start
 
     def log(self, load: Load, seed: int = 0) -> None:
         self.begin(load, seed)
@@ -150,13 +158,22 @@ class Driver:
             if self.destination.wire_bytes() == before:
                 return
 
-    def collect(self, patience_seconds: float = PATIENCE_SECONDS) -> Run:
-        """Waits until all records of the run have arrived, or none has for that long."""
+    def call_times(self) -> tuple[list[int], list[int]]:
+        """When each finished call of the run began, and when it returned."""
         times = array.array("q")
         with self.calls.open("rb") as file:
             times.fromfile(file, len(self.numbers) * TIMES_PER_CALL)
         returned = [nanos for nanos in times[2::TIMES_PER_CALL] if nanos]
         began = times[1::TIMES_PER_CALL][: len(returned)].tolist()
+        return began, returned
+
+    def collect(self, patience_seconds: float = PATIENCE_SECONDS) -> Run:
+        """Waits until all records of the run have arrived, or none has for that long."""
+        began, returned = self.call_times()
+        if self.contender.sender == NULL_SINK:
+            return Run(len(self.numbers), began, returned, dict(enumerate(returned)), self.usage())
+
+        assert isinstance(self.destination, Readable)
         logged = self.numbers[: len(returned)]
 
         arrivals: dict[int, int] = {}

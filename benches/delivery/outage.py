@@ -60,6 +60,7 @@ def restart(results: Results, driver: Driver) -> None:
 
 
 def measure(fleet: Fleet, servers: Servers, seconds: float) -> None:
+    fleet.together("starting", Driver.start)
     fleet.together("warming up", warm_up)
 
     servers.begin_outage()

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import rsyslog
 from appenders import configure_log4j, configure_logback
-from contenders import Contender
+from contenders import KAFKA_TLS, RECEIVERS, Contender
 from rig import PEERS
 
 SOURCES = Path(__file__).resolve().with_name("services")
@@ -44,9 +44,11 @@ def assignments(settings: dict[str, str]) -> list[str]:
 @dataclasses.dataclass(frozen=True)
 class Programs:
     prefix: Path
-    jar: Path
-    python: Path
+    jar: Path | None
+    python: Path | None
     corpus: Path
+    # The broker's.
+    certificate: Path
     # For programs, their configuration and their log files.
     work: Path
     # In place of logdrive's default directory, which is on tmpfs too but would outlive the run.
@@ -82,6 +84,8 @@ class Programs:
             environment["OTEL_EXPORTER_OTLP_ENDPOINT"] = f"http://{address}"
         elif sender.output.endswith("kafka"):
             producer = {"bootstrap.servers": address, **sender.settings}
+            if contender.protocol == KAFKA_TLS:
+                producer |= {"security.protocol": "ssl", "ssl.ca.location": str(self.certificate)}
         elif sender.output.endswith("file"):
             file = self.work / contender.name / "shop.log"
             file.parent.mkdir()
@@ -96,6 +100,11 @@ class Programs:
         options = f"name=shop&ring.dir={self.memory / contender.name}"
         if contender.protocol == "Kafka":
             return f"kafka://{address}/{contender.topic}?{options}"
+        if contender.protocol == KAFKA_TLS:
+            options += f"&tls.ca_file={self.certificate}"
+            return f"kafka+tls://{address}/{contender.topic}?{options}"
+        if contender.protocol == RECEIVERS:
+            return f"receivers://{address}/{contender.topic}?{options}"
         return f"otlp://{address}/shop?{options}"
 
     def service(self, contender: Contender, target: str, producer: dict[str, str]) -> list[str]:

@@ -4,12 +4,21 @@ import dataclasses
 import statistics
 from collections.abc import Callable
 
-from contenders import ACCELERATED, LOGDRIVE, Contender, contenders_of
-from cost import BUSY_RATES, FULL_RATE, QUIET_RATES
+from contenders import (
+    ACCELERATED,
+    CATCHING_UP,
+    DETAILED,
+    LOGDRIVE,
+    NULL_SINK,
+    Contender,
+    on_all_routes,
+)
+from cost import CASES, FULL_RATE, SUSTAINED
 from results import Figures, Results
 
-CASES = [*QUIET_RATES, *BUSY_RATES]
 MISSING = "no result"
+
+Cell = Callable[[Results, Contender, str], str]
 
 
 def median(runs: list[Figures], figure: str) -> float:
@@ -34,7 +43,7 @@ def cpu_cell(results: Results, contender: Contender, case: str) -> str:
 
     cell = rounded(median(runs, "cpu_us"))
     ours = results.read(dataclasses.replace(contender, sender=LOGDRIVE), case)
-    if ours and contender.sender not in (LOGDRIVE, ACCELERATED):
+    if ours and contender.sender not in (LOGDRIVE, ACCELERATED, NULL_SINK):
         ratio = median(ours, "cpu_us") / median(runs, "cpu_us")
         cell += f" ({ratio:.2f})" if ratio >= 0.01 else f" ({ratio:.1g})"
 
@@ -56,6 +65,22 @@ def wire_cell(results: Results, contender: Contender, case: str) -> str:
     return f"{median(runs, 'wire_bytes'):,.0f} B, {duration(median(runs, 'delay_ms'))}"
 
 
+def memory_cell(results: Results, contender: Contender, case: str) -> str:
+    runs = results.read(contender, case)
+    return f"{median(runs, 'memory_mib'):.1f}" if runs else MISSING
+
+
+def catch_up_cells(results: Results, contender: Contender) -> list[str]:
+    runs = results.read(contender, "catch-up")
+    if not runs:
+        return [MISSING] * 5
+
+    [run] = runs
+    rates = [f"{round(run[name], -3):,.0f}" for name in ("rate", "live_rate")]
+    times = [f"{rounded(run[name])} s" for name in ("seconds", "cpu_seconds")]
+    return [*rates, *times, f"{run['memory_mib']:.0f} MiB"]
+
+
 def outage_cells(results: Results, contender: Contender) -> list[str]:
     kills = results.read(contender, "kill")
     if not kills:
@@ -71,28 +96,36 @@ def line(cells: list[str]) -> str:
     return "| " + " | ".join(cells) + " |"
 
 
-def table(mode: str, headings: list[str], cells: Callable[[Contender], list[str]]) -> str:
+def table(rows: list[Contender], headings: list[str], cells: Callable[[Contender], list[str]]) -> str:
     lines = [line(headings), "|---" * len(headings) + "|"]
-    for contender in contenders_of(mode):
+    for contender in rows:
         route = contender.route if contender.sender == LOGDRIVE else ""
         lines.append(line([route, contender.sender.label, *cells(contender)]))
     return "\n".join(lines)
 
 
 def cost_tables(results: Results) -> str:
-    cpu = table(
-        "cost",
-        ["CPU per record, µs", "Sender", *CASES],
-        lambda contender: [cpu_cell(results, contender, case) for case in CASES],
-    )
-    wire = table(
-        "cost",
-        ["Bytes and delay", "Sender", *CASES],
-        lambda contender: [wire_cell(results, contender, case) for case in CASES],
-    )
-    return f"{cpu}\n\n{wire}"
+    def by_rate(title: str, rows: list[Contender], cases: list[str], cell: Cell) -> str:
+        headings = [title, "Sender", *cases]
+        return table(rows, headings, lambda row: [cell(results, row, case) for case in cases])
+
+    common = [name for name, case in CASES.items() if not case.is_only_detailed]
+    timed = [name for name in CASES if name != SUSTAINED]
+    sustained = [name for name, case in CASES.items() if not case.takes_turns]
+    return "\n\n".join([
+        by_rate("CPU per record, µs", on_all_routes("cost"), common, cpu_cell),
+        by_rate("Bytes and delay", on_all_routes("cost"), common, wire_cell),
+        by_rate("CPU in C++, µs per record", DETAILED, timed, cpu_cell),
+        by_rate("Memory, MiB", DETAILED, sustained, memory_cell),
+    ])
+
+
+def catch_up_table(results: Results) -> str:
+    figures = ["Records/s", "Live full rate", "Current after", "CPU time", "Peak memory"]
+    headings = ["Backlog", "Sender", *figures]
+    return table(CATCHING_UP, headings, lambda row: catch_up_cells(results, row))
 
 
 def outage_table(results: Results) -> str:
     headings = ["Outage", "Sender", "Longest call", "Calls made", "Lost", "Lost at `kill -9`"]
-    return table("outage", headings, lambda contender: outage_cells(results, contender))
+    return table(on_all_routes("outage"), headings, lambda row: outage_cells(results, row))

@@ -22,6 +22,7 @@ class Load:
     seconds: float
     # The calls of one tick are made together, because a sleep costs more than a log call.
     tick_ms: int = 1
+    full_rate_records: int = FULL_RATE_RECORDS
 
     def schedule(self, seed: int) -> list[int]:
         """When each call is due, in ns from the start.
@@ -29,7 +30,7 @@ class Load:
         The times are random, because even ones would keep step with a sender's timer.
         """
         if self.rate is None:
-            return [0] * FULL_RATE_RECORDS
+            return [0] * self.full_rate_records
 
         ticks = range(0, round(self.seconds * NANOS_PER_SECOND), self.tick_ms * NANOS_PER_MILLI)
         count = round(self.rate * self.seconds)
@@ -50,3 +51,8 @@ def write_corpus(loghub: Path, corpus: Path) -> None:
             request_id = generator.randbytes(8).hex()
             user = f"user-{generator.randrange(USERS)}"
             print(request_id, user, text.strip(), file=file)
+
+
+def mean_message_bytes(corpus: Path) -> float:
+    texts = [line.split(" ", 2)[2] for line in corpus.read_text().splitlines()]
+    return len("record #1000000: ") + sum(map(len, texts)) / len(texts)

@@ -68,6 +68,8 @@ class Rig(contextlib.ExitStack):
         )
         files = ["-keyout", str(self.key), "-out", str(self.certificate)]
         subprocess.run(request.split() + files, check=True, capture_output=True)
+        self.keystore = self.dir / "keystore.pem"
+        self.keystore.write_bytes(self.key.read_bytes() + self.certificate.read_bytes())
 
     def start(self, *command: object) -> Child:
         return self.enter_context(contextlib.closing(Child(*command)))
@@ -84,14 +86,12 @@ class Kafka:
     def __init__(self, rig: Rig, brokers: int, tls: bool) -> None:
         sys.path.insert(0, str(ROOT / "tests/peers"))
         clusters = importlib.import_module("kafka_cluster")
-        keystore = rig.dir / "keystore.pem"
-        keystore.write_bytes(rig.key.read_bytes() + rig.certificate.read_bytes())
         protocols = f"CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,FAR:{'SSL' if tls else 'PLAINTEXT'}"
         settings = [
             "test.listeners=FAR",
             f"listener.security.protocol.map={protocols}",
             "ssl.keystore.type=PEM",
-            f"ssl.keystore.location={keystore}",
+            f"ssl.keystore.location={rig.keystore}",
         ]
         self.cluster = clusters.Cluster(str(PEERS / "kafka-4/libs"), brokers, settings)
         rig.callback(self.cluster.stop)

@@ -1,9 +1,10 @@
 // A service that logs with spdlog. ../driver.py describes its protocol.
 //
 //   service logdrive URL | kafka TOPIC [NAME=VALUE ...] | otel UNUSED
-//           | flushed-file PATH | buffered-file PATH
+//           | flushed-file PATH | buffered-file PATH | null UNUSED
 #include <fcntl.h>
 #include <spdlog/sinks/basic_file_sink.h>
+#include <spdlog/sinks/null_sink.h>
 #include <spdlog/spdlog.h>
 #include <sys/mman.h>
 
@@ -60,6 +61,9 @@ std::shared_ptr<spdlog::logger> open_logger(const std::string &output, const cha
   }
   if (output == "otel") {
     return spdlog::create<otel_sink>(name, name);
+  }
+  if (output == "null") {
+    return spdlog::create<spdlog::sinks::null_sink_mt>(name);
   }
 
   auto logger = spdlog::basic_logger_mt(name, target);

@@ -15,6 +15,7 @@ import (
 type link struct {
 	delayMs, requestBytes atomic.Int64
 	stall                 sync.RWMutex
+	isDown                atomic.Bool
 }
 
 // listen opens a free local port and prints it.
@@ -24,8 +25,8 @@ func listen() net.Listener {
 	return listener
 }
 
-// serveLink reads commands until its input ends: `stall`, `resume`, or a round-trip time in
-// milliseconds. It answers each with the request bytes so far.
+// serveLink reads commands until its input ends: `stall`, `resume`, `down`, `up`, or a round-trip
+// time in milliseconds. It answers each with the request bytes so far.
 func serveLink(ports []string) {
 	var state link
 	for _, port := range ports {
@@ -46,6 +47,8 @@ func serveLink(ports []string) {
 			state.stall.Lock()
 		case "resume":
 			state.stall.Unlock()
+		case "down", "up":
+			state.isDown.Store(command == "down")
 		default:
 			state.delayMs.Store(int64(integer(command)))
 		}
@@ -64,6 +67,10 @@ func (state *link) proxy(client net.Conn, port string) {
 	go func() {
 		defer server.(*net.TCPConn).CloseWrite()
 		readAll(client, func(data []byte) {
+			if state.isDown.Load() {
+				client.Close()
+				return
+			}
 			state.stall.RLock()
 			state.requestBytes.Add(int64(len(data)))
 			state.stall.RUnlock()
