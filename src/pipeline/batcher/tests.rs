@@ -342,9 +342,12 @@ mod alarm {
     }
 
     #[test]
-    fn a_large_slice_that_ends_by_its_linger_needs_no_further_polls() {
-        for (options, pause_ms) in [("poll.wake=true", 100), ("", 20)] {
+    fn a_large_slice_that_ends_by_its_linger_needs_further_polls_only_in_small_rings() {
+        for (options, has_large_rings, pause_ms) in
+            [("poll.wake=true", true, 100), ("", true, 20), ("poll.wake=true", false, 5)]
+        {
             let mut fixture = Fixture::new(options);
+            fixture.process.batcher.has_large_rings |= has_large_rings;
             fixture.poll_after(300);
             fixture.poll_after(0);
 
@@ -365,6 +368,7 @@ mod alarm {
             [("batch.bytes=512KiB", 160), ("batch.bytes=16KiB", 60), ("batch.records_max=100", 60)]
         {
             let mut fixture = Fixture::new(&format!("poll.wake=true&{limit}"));
+            fixture.process.batcher.has_large_rings = true;
             fixture.poll_after(4_000);
 
             for _ in 0..kibibytes {
