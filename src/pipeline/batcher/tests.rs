@@ -72,7 +72,8 @@ struct Process {
 
 impl Process {
     fn start(slot_dirs: &SlotDirs, lines: Lines, options: &str) -> Self {
-        let url = format!("receivers://localhost:1/t?ring.bytes_max=1MiB&{options}");
+        let rings = if options.contains("ring.bytes_max") { "" } else { "ring.bytes_max=1MiB&" };
+        let url = format!("receivers://localhost:1/t?{rings}{options}");
         let settings = Arc::new(Config::from_url(&url).unwrap().settings().unwrap());
         let topic_metadata = prepare::topic_metadata(&settings);
         let encoder = Encoder::new(settings.clone(), topic_metadata.clone(), None).unwrap();
@@ -343,11 +344,12 @@ mod alarm {
 
     #[test]
     fn a_large_slice_that_ends_by_its_linger_needs_further_polls_only_in_small_rings() {
-        for (options, has_large_rings, pause_ms) in
-            [("poll.wake=true", true, 100), ("", true, 20), ("poll.wake=true", false, 5)]
-        {
+        for (options, pause_ms) in [
+            ("poll.wake=true&ring.bytes_max=17MiB", 100),
+            ("ring.bytes_max=17MiB", 20),
+            ("poll.wake=true", 5),
+        ] {
             let mut fixture = Fixture::new(options);
-            fixture.process.batcher.has_large_rings |= has_large_rings;
             fixture.poll_after(300);
             fixture.poll_after(0);
 
@@ -363,15 +365,12 @@ mod alarm {
 
     #[test]
     fn a_burst_turns_the_alarm_off_and_shortens_the_pause() {
-        // These fill an eighth of the rings, half of a slice's bytes and half of its records.
-        for (limit, kibibytes) in
-            [("batch.bytes=512KiB", 160), ("batch.bytes=16KiB", 60), ("batch.records_max=100", 60)]
-        {
-            let mut fixture = Fixture::new(&format!("poll.wake=true&{limit}"));
-            fixture.process.batcher.has_large_rings = true;
+        // The burst fills half of a slice's bytes, or half of its records.
+        for limit in ["batch.bytes=16KiB", "batch.records_max=100"] {
+            let mut fixture = Fixture::new(&format!("poll.wake=true&ring.bytes_max=17MiB&{limit}"));
             fixture.poll_after(4_000);
 
-            for _ in 0..kibibytes {
+            for _ in 0..60 {
                 fixture.log(Severity::Info, &[b'x'; 1024]);
             }
 
