@@ -10,11 +10,11 @@ A URL names the output and sets its options, which have the same names in every 
 kafka://broker:9092/app?name=shop&level=info&spool.dir=/var/lib/shop/spool
 ```
 
-Most applications need only these ten options. See docs/getting-started.md for recipes.
+Most applications need only these options. See docs/getting-started.md for recipes.
 "#;
 
 /// The options that most applications need: the name, what it sets, and the default in short.
-pub const ESSENTIAL: [(&str, &str, &str); 10] = [
+pub const ESSENTIAL: [(&str, &str, &str); 11] = [
     ("name", "The application's name, under which its records are recovered", "`default`"),
     ("level", "The minimum severity", "`trace`"),
     ("format", "Text or JSON", "`text`"),
