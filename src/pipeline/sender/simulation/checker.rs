@@ -70,7 +70,7 @@ pub(super) fn violation(kind: Kind, detail: String) -> Result<(), Violation> {
     Err(Violation { kind, detail })
 }
 
-/// The cases in which a guarantee does not hold. `docs/guarantees.md` documents each one.
+/// The cases in which a guarantee does not hold. `docs/output-errors.md` documents each one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Exception {
     /// A duplicate, if the broker had expired the producer that wrote the previous copy.
