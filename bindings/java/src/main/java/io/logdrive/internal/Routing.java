@@ -14,7 +14,7 @@ public abstract class Routing {
   /** Returns the loggers that have a configuration of their own. */
   public abstract List<LoggerRoutes> loggers();
 
-  /** Returns the names of the appenders that have an encoder or a layout, and may get events. */
+  /** Returns the names of the appenders that may get events, and pass them unchanged to an encoder or a layout. */
   public abstract Set<String> followable();
 
   /** Returns whether events may reach an appender that no route shows. */

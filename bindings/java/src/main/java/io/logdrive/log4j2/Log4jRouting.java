@@ -59,7 +59,12 @@ public final class Log4jRouting extends Routing {
   }
 
   private static boolean isFollowable(Appender appender) {
-    return appender instanceof Filterable && appender.getLayout() != null && !(appender instanceof LogdriveAppender);
+    return appender instanceof Filterable && appender.getLayout() != null && isOfLog4j(appender);
+  }
+
+  /** Any other appender may mask an event after a follower has got it. */
+  private static boolean isOfLog4j(Appender appender) {
+    return appender.getClass().getName().startsWith("org.apache.logging.log4j.");
   }
 
   /**
@@ -151,6 +156,10 @@ public final class Log4jRouting extends Routing {
     }
 
     Layout<?> layout = appender.getLayout();
+    if (layout != null && !isOfLog4j(appender)) {
+      return "whose events pass " + appender.getClass().getName();
+    }
+
     String foreignCode = Plugins.foreignCode(layout, configuration);
     if (layout == null || foreignCode != null) {
       return foreignCode;

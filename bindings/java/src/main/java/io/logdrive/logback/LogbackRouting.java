@@ -16,6 +16,7 @@ import io.logdrive.internal.LoggerRoutes;
 import io.logdrive.internal.Route;
 import io.logdrive.internal.Routing;
 import java.util.ArrayList;
+import java.util.Arrays;
 import java.util.Iterator;
 import java.util.List;
 import java.util.Map;
@@ -27,6 +28,8 @@ import java.util.regex.Pattern;
 public final class LogbackRouting extends Routing {
   /** The wrappers that only queue an event or add to it. */
   private static final Pattern PLAIN_WRAPPER = Pattern.compile("(ch\\.qos\\.logback|net\\.logstash|io\\.opentelemetry)\\..*");
+  /** The methods that get an event between an appender's filters and its encoder. */
+  private static final List<String> WRITING_METHODS = Arrays.asList("append", "subAppend", "writeOut");
 
   private final LoggerContext context;
   private final List<LoggerRoutes> loggers = new ArrayList<>();
@@ -136,9 +139,28 @@ public final class LogbackRouting extends Routing {
       return;
     }
 
+    // A follower gets the event before such code can mask it.
+    if (overridesWriting(writer.getClass())) {
+      route.masking = () -> "whose events pass " + writer.getClass().getName();
+      return;
+    }
+
     followable.put(route.appender(), writer);
     if (route.masking.get() == null) {
       route.masking = () -> masking(writer.getEncoder());
+    }
+  }
+
+  private static boolean overridesWriting(Class<?> type) {
+    if (type == OutputStreamAppender.class || type.getName().startsWith("ch.qos.logback.")) {
+      return false;
+    }
+
+    try {
+      boolean overrides = Arrays.stream(type.getDeclaredMethods()).anyMatch(method -> WRITING_METHODS.contains(method.getName()));
+      return overrides || overridesWriting(type.getSuperclass());
+    } catch (LinkageError optionalDependencyIsMissing) {
+      return true;
     }
   }
 

@@ -37,7 +37,8 @@ final class FollowedAppender {
       return match;
     }
 
-    String choices = followable.isEmpty() ? "there is none" : "use " + String.join(" or ", followable);
-    throw new InvalidSettingsException(Settings.FOLLOW, "`" + name + "` is not an appender in use that has an encoder or a layout; " + choices);
+    String choices = followable.isEmpty() ? "there is none, so declare a LogdriveAppender in your XML instead" : "use " + String.join(" or ", followable);
+    String problem = "`" + name + "` is not an appender in use that passes its events unchanged to an encoder or a layout";
+    throw new InvalidSettingsException(Settings.FOLLOW, problem + "; " + choices);
   }
 }
