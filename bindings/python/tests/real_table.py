@@ -90,7 +90,7 @@ def cluster(command: list[str | Path], *requests: str) -> Iterator[str]:
 @pytest.fixture(scope="module")
 def broker() -> Iterator[str]:
     command = [peer("python") / "bin/python", SCRIPTS / "kafka_cluster.py", peer("kafka-4") / "libs", "1"]
-    with cluster(command, "create shop 3 1", "create log-watermarks 1 1", "create empty 1 1") as address:
+    with cluster(command, "create shop 3 1", "create log-watermarks 1 1", "create empty 1 1", "create encoded 1 1") as address:
         yield address
 
 
@@ -220,6 +220,18 @@ def test_every_field_reaches_the_table_through_an_upgrade_and_a_restart(programs
     assert {group(it): it["errors"] for it in errors} == collections.Counter(map(group, expected))
     by_name = output_of(BINARY, "cat", "--name", "shop", "--origin", f"kafka://{broker}/shop")
     assert by_name == "web1 shop payment failed on web1\nweb2 shop payment failed on web2\n"
+
+
+def test_the_json_of_boots_encoders_fills_the_columns(programs: Programs, broker: str, table: str) -> None:
+    ecs = {"log": {"level": "ERROR", "logger": "orders"}, "service": {"name": "shop"}, "error": {"stack_trace": "at Shop"}}
+    logstash = {"logger_name": "orders", "service": "shop", "stack_trace": "at Shop"}
+    lines = programs.write(f"{json.dumps(ecs)}\n{json.dumps(logstash)}\n", "lines")
+    output_of(BINARY, "ship", "--to", f"kafka://{broker}/encoded?ring.dir={programs.folder}/rings", lines)
+
+    spark_submit(programs.folder, ROOT / JOB, "--servers", broker, "--topic", "encoded", "--to", table, "--once")
+
+    rows, _errors = read_table(programs.folder, table)
+    assert [(it["logger"], it["service"], it["exception_stacktrace"]) for it in rows] == [("orders", "shop", "at Shop")] * 2
 
 
 def test_an_empty_topic_makes_an_empty_table(tmp_path: Path, broker: str) -> None:

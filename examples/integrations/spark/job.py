@@ -30,13 +30,15 @@ from pyspark.sql import functions as f
 ATTRIBUTES_OF_COLUMN = {
     "service": ["service.name", "service"],
     "host": ["host.name", "host"],
-    "logger": ["logger", "log.logger", "otel.scope.name", "target"],
+    "logger": ["logger", "log.logger", "logger_name", "otel.scope.name", "target"],
     "trace_id": ["trace_id", "trace.id", "traceId", "otelTraceID"],
     "span_id": ["span_id", "span.id", "spanId", "otelSpanID"],
     "exception_type": ["exception.type", "error.type"],
     "exception_message": ["exception.message", "error.message"],
     "exception_stacktrace": ["exception.stacktrace", "error.stack_trace", "stack_trace"],
 }
+# A JSON format can nest these attributes, as Spring Boot does in {"log": {"logger": "orders"}}.
+NESTING_MEMBERS = ["exception", "error", "log", "service", "host", "trace", "span"]
 
 
 def header(name: str) -> Column:
@@ -116,13 +118,13 @@ def message_name(document: Column) -> Column:
 
 
 def member_entries(document: Column) -> Column:
-    """The attributes in a JSON value. The parts of an exception get dotted names, as in headers."""
+    """The attributes in a JSON value. Those in `NESTING_MEMBERS` get dotted names, as in headers."""
 
     def expand(one: Column) -> Column:
         parts = f.map_entries(members(one["value"]))
         dotted = f.transform(parts, lambda part: entry(f.concat_ws(".", one["key"], part["key"]), part["value"]))
-        is_exception = one["key"].isin("exception", "error") & (f.size(parts) > 0)
-        return f.when(is_exception, dotted).otherwise(f.array(one))
+        is_nesting = one["key"].isin(NESTING_MEMBERS) & (f.size(parts) > 0)
+        return f.when(is_nesting, dotted).otherwise(f.array(one))
 
     own = f.filter(f.map_entries(document), lambda one: ~one["key"].isin("severity", message_name(document)))
     return f.flatten(f.transform(own, expand))
