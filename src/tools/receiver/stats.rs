@@ -186,8 +186,8 @@ impl Counters {
     }
 
     /// Returns one health problem for each reason for which batches were recently refused, for
-    /// each connection limit that was reached, and for failing retention. Other refused connections
-    /// are left out, because port scans and health probes cause them too.
+    /// each connection limit that was reached, for a failed reload and for failing retention. Other
+    /// refused connections are left out, because port scans and health probes cause them too.
     pub(crate) fn problems(&self, now: Moment) -> Vec<Problem> {
         let stats = self.snapshot();
         let mut recent = self.recent.lock();
@@ -220,6 +220,12 @@ impl Counters {
                 let message = format!("connections closed at the limit: {total}; raise {flag}");
                 problems.push(Problem::new(ProblemKind::Degraded, message));
             }
+        }
+
+        if recent.has_risen("credentials", stats.credentials_failures, now) {
+            let message = "a certificate or user file was not reloaded, so removed clients may \
+                           still have access; see the receiver's log";
+            problems.push(Problem::new(ProblemKind::Degraded, message.to_owned()));
         }
 
         let retention = self.retention_failure.lock().clone();
@@ -321,5 +327,20 @@ impl Stats {
     /// Returns the number of rejections for `reason`.
     pub fn refused_for(&self, reason: Refusal) -> u64 {
         self.refused.iter().find(|(of, _)| *of == reason).map_or(0, |(_, count)| *count)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_failed_reload_is_a_problem() {
+        let counters = Counters::default();
+        assert!(counters.problems(Moment::default()).is_empty());
+
+        add(&counters.credentials_failures, 1);
+        let problems = counters.problems(Moment::default());
+        assert_eq!(problems.iter().map(|it| it.kind).collect::<Vec<_>>(), [ProblemKind::Degraded]);
     }
 }
