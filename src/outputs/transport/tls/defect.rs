@@ -52,8 +52,8 @@ pub(super) enum Defect {
     #[error("it has an unknown critical extension; reissue it without that extension")]
     CriticalExtension,
     #[error(
-        "an issuer in its chain is not a CA, or has a key usage that excludes signing; reissue \
-         that issuer with basicConstraints=CA:TRUE and keyUsage=keyCertSign"
+        "an issuer in its chain is not a CA, or has a key usage that excludes signing; if it is \
+         meant to be your CA, reissue it with basicConstraints=CA:TRUE and keyUsage=keyCertSign"
     )]
     Signer,
     #[error("its issuer{name} {defect}, or add the server certificate itself to tls.ca_file")]
