@@ -53,8 +53,8 @@ const WATCH_UNTIL: When = When::Ago(Duration::from_secs(60));
 /// The verdict covers only the runs that reached a server. A service without a live run is
 /// therefore complete up to its last end, and outages are named.
 ///
-/// With --name or --strict, a run on this host that has not reached the receivers yet counts as
-/// silent, or as an unknown end.
+/// With --name, a run on this host that has not reached the receivers yet counts as silent, or as
+/// an unknown end. With only --strict, that applies to the services that the result lists.
 ///
 /// For Kafka, pass the URLs of all topics that the runs log to. Add the clients' option
 /// watermarks.topic. Without it, runs have no names and a period is checked only for gaps and loss
