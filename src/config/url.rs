@@ -31,6 +31,13 @@ pub(super) struct Url {
     pub(super) parameters: Vec<(String, String)>,
 }
 
+/// Returns the value of the option `name` in a valid URL.
+#[cfg(feature = "cli")]
+pub(crate) fn option_in_url(url: &str, name: &str) -> Option<String> {
+    let parameters = parse(url).ok()?.parameters;
+    parameters.into_iter().find(|(given, _)| given == name).map(|(_, value)| value)
+}
+
 /// Reads a URL.
 pub(super) fn parse(url: &str) -> Result<Url, ConfigError> {
     let (base, query) = url.trim().split_once('?').unwrap_or((url.trim(), ""));

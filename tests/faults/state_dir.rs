@@ -193,6 +193,23 @@ fn the_commands_find_a_process_by_the_variable_or_by_its_pointer() {
 }
 
 #[test]
+fn drain_finds_a_volume_that_only_the_url_variable_names() {
+    let mut service = Service::new();
+    let accepted = service.run(&service.url()).kill();
+    // No pointer leads to the new path.
+    let mounted = service.env.file("mounted");
+    fs::rename(&service.volume, &mounted).unwrap();
+    service.volume = mounted;
+
+    let _receiver = service.receive();
+    let mut drain = Command::new(BINARY);
+    drain.args(["drain", "--name", &service.name]).env("LOGDRIVE_URL", service.url());
+
+    assert!(drain.status().unwrap().success());
+    assert!(service.verdict(accepted).starts_with("complete"));
+}
+
+#[test]
 fn a_sidecar_prefers_state_dir_to_its_own_default() {
     let service = Service::new();
     let log = service.env.file("app.log");

@@ -9,6 +9,7 @@ use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
+use crate::config::option_in_url;
 use crate::primitives::shell;
 use crate::record::line;
 use crate::storage::slots;
@@ -28,6 +29,7 @@ const RUNTIME: &str = "/run";
 const RUNTIME_RINGS: &str = "logdrive";
 /// The slots of containers are reached through this directory.
 pub(crate) const PROCESSES: &str = "/proc";
+const URL_VARIABLE: &str = "LOGDRIVE_URL";
 const STATE_VARIABLE: &str = "LOGDRIVE_STATE_DIR";
 const RING_VARIABLE: &str = "LOGDRIVE_RING_DIR";
 const SPOOL_VARIABLE: &str = "LOGDRIVE_SPOOL_DIR";
@@ -174,6 +176,7 @@ impl Finder {
 fn spool_roots(is_wanted: &dyn Fn(&Pointer) -> bool) -> BTreeSet<PathBuf> {
     let mut roots = pointed_roots(is_wanted);
     roots.extend(spool_variable());
+    roots.extend(dir_in_url_variable("spool.dir"));
     roots
 }
 
@@ -257,7 +260,13 @@ pub(crate) fn spool_variable() -> Option<PathBuf> {
 }
 
 pub(crate) fn state_variable() -> Option<PathBuf> {
-    variable(STATE_VARIABLE)
+    variable(STATE_VARIABLE).or_else(|| dir_in_url_variable("state.dir"))
+}
+
+/// A new container has no pointers, so the URL may be all that leads to its volume.
+fn dir_in_url_variable(option: &str) -> Option<PathBuf> {
+    let url = std::env::var(URL_VARIABLE).ok()?;
+    std::path::absolute(option_in_url(&url, option)?).ok()
 }
 
 fn variable(name: &str) -> Option<PathBuf> {
