@@ -362,10 +362,13 @@ fn check_crash_safety(findings: &mut Findings, settings: &Settings, problems: &[
     let is_hazard = |kind| matches!(kind, ProblemKind::Unsafe | ProblemKind::NoDisk);
     let hazards: Vec<_> = problems.iter().filter(|problem| is_hazard(problem.kind)).collect();
     if hazards.is_empty() {
-        findings.good(if settings.has_rings_in_state_dir() {
+        findings.good(if !settings.has_rings_in_state_dir() {
+            "accepted records survive kill -9 on a host; a container needs state.dir for that"
+        } else if settings.spool.dir == settings.ring.dir {
             "accepted records survive kill -9, and a container's stop if state.dir is on a volume"
         } else {
-            "accepted records survive kill -9 on a host; a container needs state.dir for that"
+            "accepted records survive kill -9, and a container's stop if both state.dir and \
+             spool.dir are on a volume"
         });
     }
     for problem in hazards {
