@@ -45,8 +45,9 @@ const CLIENTS_MAX: usize = 8;
 ///
 /// Exits with 0 if everything was acknowledged, 1 if records were dropped, are unreadable or remain
 /// in a spool, and 2 on a usage or startup error. With just DIR and --to, those of running
-/// processes do not count. Other waiting records of the service are listed as "not selected". They
-/// count too, unless --from, or --name with DIR and --to, has selected one destination.
+/// processes are ignored. Other waiting records of the service are listed as "not selected". They
+/// also cause exit code 1, unless --from, or --name with DIR and --to, has selected one
+/// destination.
 #[derive(clap::Args)]
 #[command(after_help = "Examples:
   logdrive drain --name shop

@@ -20,7 +20,7 @@ const WHY_SILENT: &str = "The process hangs, cannot deliver, or was killed and n
 const WHY_RINGS_LOST: &str = "Its rings were lost or damaged, as in a reboot or with a container, \
     and with them any last records.";
 const IF_GONE: &str =
-    "If the host or its spool is gone, the run counts until --forget-silent has passed.";
+    "If the host or its spool is gone, the run is listed until --forget-silent has passed.";
 const PREVENTION: &str =
     "To prevent this in a container, set flush_on_signal=true, and put state.dir on a volume.";
 const WHY_UNREPORTED: &str = "Kafka is not told when the run ends or is idle, so a loss after its \
@@ -123,7 +123,7 @@ fn describe(kind: Kind, name: &str, affected: &Affected<'_>, findings: &Findings
         Kind::Beyond => ("more records than expected", vec!["Correct --expect.".to_owned()]),
         Kind::Lost => ("records lost", for_losses(runs, findings)),
         Kind::Silent if findings.period.is_all_time() => {
-            ("end unknown", for_silence(runs, drain, findings))
+            ("no end-of-run marker", for_silence(runs, drain, findings))
         }
         Kind::Silent => ("silent", for_silence(runs, drain, findings)),
         Kind::Paused => ("sources unread", vec![WHY_PAUSED.to_owned()]),

@@ -45,24 +45,29 @@ const WATCH_UNTIL: When = When::Ago(Duration::from_secs(60));
 /// count as corrupt. Copies of running receivers' directories show gaps if they were made at
 /// different times.
 ///
+/// A run is the life of one client in one process. Its watermarks say how many records it has
+/// logged so far, and its end-of-run marker has the final number. It is silent if its watermarks
+/// have stopped and no such marker has arrived.
+///
 /// For running services, give a period with --since or --until. A run is complete for it if it has
-/// no gap there, and has ended or was heard of afterwards. Running clients report every 15 s, so a
-/// period that ends now takes that long. Without a period, only a run that has ended is complete.
-/// A run that fell silent before the period still counts, up to --forget-silent.
+/// no gap there, and has sent its end-of-run marker or was heard from afterwards. Running clients
+/// send a watermark every 15 s, so checking a period up to now takes that long. Without a period,
+/// only a run with an end-of-run marker is complete. A run that fell silent before the period makes
+/// the verdict UNKNOWN until --forget-silent has passed.
 ///
 /// The verdict covers only the runs that reached a server. A service without a live run is
-/// therefore complete up to its last end, and outages are named.
+/// therefore complete up to its last end-of-run marker, and outages are named.
 ///
-/// With --name or --strict, a run on this host that has not reached the receivers yet counts as
-/// silent, or as an unknown end.
+/// With --name or --strict, a run on this host that has not reached the receivers yet is treated as
+/// silent, or as lacking its end-of-run marker.
 ///
 /// For Kafka, pass the URLs of all topics that the runs log to. Add the clients' option
 /// watermarks.topic. Without it, runs have no names and a period is checked only for gaps and loss
 /// reports, also with --strict.
 ///
 /// Exits with 0 if records exist, none is corrupt and every gap is explained, otherwise 1. Reported
-/// losses, refused log calls, silent runs and unknown ends fail only with --strict. A receiver
-/// that cannot be read always fails.
+/// losses, refused log calls, silent runs and missing end-of-run markers fail only with --strict. A
+/// receiver that cannot be read always fails.
 #[derive(clap::Args)]
 #[command(after_help = "Examples:
   logdrive verify --strict --since 1h --until 1m --name shop receiver1/logs receiver2/logs
@@ -89,8 +94,8 @@ pub(crate) struct Arguments {
     /// Fail unless every run is complete, and no record was lost or refused.
     #[arg(long)]
     strict: bool,
-    /// State the end of an instance: `instance` and `accepted` from its statistics after closing.
-    /// May be repeated.
+    /// Give the final number of records of a run: `instance` and `accepted` from its statistics
+    /// after closing. May be repeated.
     #[arg(long, value_name = "INSTANCE:RECORDS", value_parser = parse_expected)]
     expect: Vec<(InstanceId, u64)>,
     /// Print the result as JSON.
