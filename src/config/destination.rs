@@ -266,7 +266,7 @@ impl Adopter {
     }
 }
 
-/// Replaces each run of digits with a single `0`.
+/// Replaces each sequence of digits with a single `0`.
 fn without_numbers(text: &str) -> Vec<u8> {
     let zeroed = text.bytes().map(|byte| if byte.is_ascii_digit() { b'0' } else { byte });
     let mut bytes = Vec::from_iter(zeroed);

@@ -30,9 +30,9 @@ const WITHHELD: [&str; 4] = [PATH, QUERY, HEADERS, COMMAND];
 const SHORT_BYTES_MAX: usize = 4;
 /// Numbers of up to this length are too short for a key.
 const NUMBER_BYTES_MAX: usize = 8;
-/// A longer run of letters of both cases may be a key.
+/// A longer sequence of letters of both cases may be a key.
 const MIXED_WORD_BYTES_MAX: usize = 11;
-/// A longer run of lower-case letters, or a longer name of a tenant, may be a key.
+/// A longer sequence of lower-case letters, or a longer name of a tenant, may be a key.
 const WORD_BYTES_MAX: usize = 15;
 
 /// Returns the URL that the slots of a client with `settings` store.

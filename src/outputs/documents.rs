@@ -15,12 +15,13 @@ const DIGITS: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz
 
 /// Derives a unique ID for each record of a batch, as the records are read in order.
 ///
-/// A batch consists of runs of consecutively numbered records. Only the first record of a run has
-/// an identity header, which gives the instance ID, the first record number and the run's length.
+/// A batch consists of sub-batches of consecutively numbered records. Only the first record of a
+/// sub-batch has an identity header, which gives the instance ID, the first record number and the
+/// sub-batch's length.
 #[derive(Clone, Default)]
 pub(crate) struct Ids {
     instance: [u8; 16],
-    /// The numbers of the run's records after the previous one.
+    /// The numbers of the sub-batch's records after the previous one.
     numbers: Range<u64>,
     /// The ID that was last encoded in full.
     previous: Id,
@@ -32,11 +33,11 @@ impl Ids {
     /// Kafka producer wrote it.
     #[inline(always)]
     pub(crate) fn next(&mut self, record: &RecordView<'_>) -> Option<Id> {
-        if let Some(run) = batch::identity(record) {
-            let end = run.first_record.saturating_add(run.record_count.into());
-            self.instance = run.instance.0;
-            self.numbers = run.first_record.saturating_add(1)..end;
-            return self.encode(run.first_record);
+        if let Some(sub_batch) = batch::identity(record) {
+            let end = sub_batch.first_record.saturating_add(sub_batch.record_count.into());
+            self.instance = sub_batch.instance.0;
+            self.numbers = sub_batch.first_record.saturating_add(1)..end;
+            return self.encode(sub_batch.first_record);
         }
 
         // Without a carry, only the last digit differs from that of the previous ID.

@@ -1,7 +1,7 @@
 //! The pipeline of a relay, which forwards sealed batches unchanged.
 //!
 //! ```text
-//! Relay::ingest -> [spool] -> Sender -> connections   Relay::progress <- FlushTracker, Losses
+//! Relay::ingest -> [spool] -> Sender -> connections   Relay::progress <- FlushTracker, LossTracker
 //! ```
 //!
 //! * Bodies are never decompressed. The sender only rewrites the header's producer fields.

@@ -2,7 +2,7 @@
 //!
 //! An *end* is an instance's final count of record numbers and of refused calls. Several processes
 //! may state the end of one instance. [`End::merge`] gives the same kind and counts in any order,
-//! so a repeated or outdated statement is harmless.
+//! so a repeated or outdated marker is harmless.
 //!
 //! ```text
 //! CHECKSUM INSTANCE KIND RECORDS REFUSED NAME HOST [FIRST TIME RECEIVED]
@@ -27,7 +27,7 @@
 //!
 //! An end whose `INSTANCE` begins with the bytes `pause:` is a *pause*: a sidecar may not have read
 //! what was written from `FIRST` to `TIME`. It is stated as `cut`, and withdrawn as `exact`. While
-//! no statement has a `TIME`, the sidecar is still away. A pause has no kind or field of its own,
+//! no marker has a `TIME`, the sidecar is still away. A pause has no kind or field of its own,
 //! because earlier receivers would not store those.
 
 use std::fmt;
@@ -55,7 +55,7 @@ const NONE: &str = "-";
 /// The first bytes of the ID of a pause.
 const PAUSE_PREFIX: &[u8] = b"pause:";
 
-/// How much is known. Of two statements, the later variant applies.
+/// How much is known. Of two markers, the later variant applies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum EndKind {
     /// The instance exists: it runs, or its slot waits on its host.
@@ -81,7 +81,7 @@ impl EndKind {
     }
 }
 
-/// A statement about the end of an instance.
+/// A marker: an end-of-run marker, a watermark, or the notice of a pause.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct End {
     pub instance: InstanceId,
@@ -98,7 +98,7 @@ pub(crate) struct End {
     pub first_ms: Option<i64>,
     /// When the instance's own process took the counts.
     pub time_ms: Option<i64>,
-    /// When a receiver stored the statement, by the receiver's clock.
+    /// When a receiver stored the marker, by the receiver's clock.
     pub received_ms: Option<i64>,
 }
 
@@ -156,7 +156,7 @@ impl End {
             || matches!(self.kind, EndKind::Cut | EndKind::Damaged)
     }
 
-    /// Adds another statement about the same instance.
+    /// Adds another marker of the same instance.
     pub(crate) fn merge(&mut self, other: &Self) {
         // Only an exact end is sure to have the name and host of the instance's own process.
         if self.name.is_empty() || (other.kind == EndKind::Exact && !other.name.is_empty()) {

@@ -14,10 +14,10 @@ use std::collections::BinaryHeap;
 use crate::primitives::ids::RingId;
 use crate::ring::arena::Arena;
 use crate::ring::chain::Chunk;
-use crate::ring::lane::{Lane, Transfer};
+use crate::ring::copier::{Copier, Transfer};
 use crate::ring::layout;
 use crate::ring::position::SingleWriterAtomic;
-use crate::ring::slice::{Damaged, Run};
+use crate::ring::slice::{Damaged, Origin};
 
 /// How far one ring was read.
 #[derive(Clone, Copy, Debug, Default)]
@@ -60,8 +60,8 @@ impl Round {
         }
     }
 
-    fn is_due(&self, lane: &Lane) -> bool {
-        lane.position < self.due[lane.ring.0 as usize]
+    fn is_due(&self, copier: &Copier) -> bool {
+        copier.position < self.due[copier.ring.0 as usize]
     }
 }
 
@@ -74,11 +74,11 @@ pub(super) fn tails(arena: &Arena) -> impl Iterator<Item = u64> {
 /// The buffers of a merge.
 #[derive(Default)]
 pub(super) struct Merger {
-    lanes: Vec<Lane>,
-    /// The ticks of each waiting lane's next record, and the lane's index.
+    copiers: Vec<Copier>,
+    /// The ticks of each waiting copier's next record, and the copier's index.
     waiting: BinaryHeap<Reverse<(u64, usize)>>,
-    /// The number of waiting lanes that have a due record.
-    due_lanes: usize,
+    /// The number of waiting copiers that have a due record.
+    due_copiers: usize,
 }
 
 impl Merger {
@@ -100,63 +100,64 @@ impl Merger {
         if transfer.arena.is_lost() {
             // The file was truncated, so the copies may contain zeros instead of records.
             transfer.slice.roll_back(before);
-            for lane in &mut self.lanes {
-                skip_damage(lane, transfer);
+            for copier in &mut self.copiers {
+                skip_damage(copier, transfer);
             }
-            self.due_lanes = 0;
+            self.due_copiers = 0;
         }
 
-        for lane in self.lanes.drain(..) {
-            let read = &mut reads[lane.ring.0 as usize];
-            read.position = lane.position;
-            read.chunk = lane.chunk;
+        for copier in self.copiers.drain(..) {
+            let read = &mut reads[copier.ring.0 as usize];
+            read.position = copier.position;
+            read.chunk = copier.chunk;
         }
-        if self.due_lanes == 0 {
+        if self.due_copiers == 0 {
             round.ends.clear();
         }
     }
 
     fn open(&mut self, round: &Round, reads: &[ReadState], transfer: &mut Transfer<'_>) {
-        self.lanes.clear();
+        self.copiers.clear();
         self.waiting.clear();
-        self.due_lanes = 0;
+        self.due_copiers = 0;
 
         for ((ring, read), end) in (0..).map(RingId).zip(reads).zip(&round.ends) {
             if read.position >= *end {
                 continue;
             }
 
-            let mut lane = Lane::new(ring, read.position, read.chunk, *end);
-            match lane.seek(transfer) {
-                Ok(Some(ticks)) => self.waiting.push(Reverse((ticks, self.lanes.len()))),
+            let mut copier = Copier::new(ring, read.position, read.chunk, *end);
+            match copier.seek(transfer) {
+                Ok(Some(ticks)) => self.waiting.push(Reverse((ticks, self.copiers.len()))),
                 Ok(None) => {}
-                Err(Damaged) => skip_damage(&mut lane, transfer),
+                Err(Damaged) => skip_damage(&mut copier, transfer),
             }
-            self.due_lanes += usize::from(round.is_due(&lane));
-            self.lanes.push(lane);
+            self.due_copiers += usize::from(round.is_due(&copier));
+            self.copiers.push(copier);
         }
     }
 
     fn merge(&mut self, round: &Round, late_ring: Option<RingId>, transfer: &mut Transfer<'_>) {
         let mut current = self.waiting.pop();
         while let Some(Reverse((_, index))) = current
-            && self.due_lanes > 0
+            && self.due_copiers > 0
             && !transfer.is_full()
         {
-            let lane = &mut self.lanes[index];
-            self.due_lanes -= usize::from(round.is_due(lane));
+            let copier = &mut self.copiers[index];
+            self.due_copiers -= usize::from(round.is_due(copier));
 
             let until = self.waiting.peek().map_or(u64::MAX, |Reverse((ticks, _))| *ticks);
-            let end = if self.due_lanes > 0 { lane.end } else { round.due[lane.ring.0 as usize] };
-            let is_late = late_ring == Some(lane.ring);
-            transfer.slice.begin_run(if is_late { Run::Trails } else { Run::Rings });
-            let next = lane.copy_run(transfer, until, end).unwrap_or_else(|Damaged| {
-                skip_damage(lane, transfer);
+            let end =
+                if self.due_copiers > 0 { copier.end } else { round.due[copier.ring.0 as usize] };
+            let is_late = late_ring == Some(copier.ring);
+            transfer.slice.begin_section(if is_late { Origin::Trails } else { Origin::Rings });
+            let next = copier.copy_until(transfer, until, end).unwrap_or_else(|Damaged| {
+                skip_damage(copier, transfer);
                 None
             });
-            self.due_lanes += usize::from(round.is_due(lane));
+            self.due_copiers += usize::from(round.is_due(copier));
 
-            // The lane has stopped for a sooner one, or else the loop ends.
+            // The copier has stopped for a sooner one, or else the loop ends.
             current = match next.zip(self.waiting.peek_mut()) {
                 Some((ticks, mut soonest)) => {
                     Some(std::mem::replace(&mut *soonest, Reverse((ticks, index))))
@@ -169,8 +170,8 @@ impl Merger {
 }
 
 #[cold]
-fn skip_damage(lane: &mut Lane, transfer: &mut Transfer<'_>) {
+fn skip_damage(copier: &mut Copier, transfer: &mut Transfer<'_>) {
     let damaged_bytes = &mut transfer.slice.damaged_bytes;
-    *damaged_bytes = damaged_bytes.saturating_add(lane.end - lane.position);
-    lane.position = lane.end;
+    *damaged_bytes = damaged_bytes.saturating_add(copier.end - copier.position);
+    copier.position = copier.end;
 }

@@ -40,7 +40,7 @@ impl Site {
         batches.flat_map(|it| it.values).map(|it| String::from_utf8(it).unwrap()).collect()
     }
 
-    /// Returns whether the topic has a statement of this `kind` about two records.
+    /// Returns whether the topic has a marker of this `kind` about two records.
     fn has(&self, kind: &str) -> bool {
         self.stored(MARKS).iter().any(|text| text.contains(&format!(" {kind} 2 - shop ")))
     }

@@ -13,7 +13,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, SystemTime};
 
-use crate::outputs::local::lines::Run;
+use crate::outputs::local::lines::Excerpt;
 use crate::outputs::local::open_log::OpenLog;
 use crate::outputs::local::redo_log::{Intent, Receipt, RedoLog};
 use crate::outputs::local::rotation::archive::Archive;
@@ -60,7 +60,7 @@ pub(super) struct LogFile {
 /// The next write, as far as the clock and the redo log decide it.
 struct Plan<'a> {
     /// The records that belong to one rotation interval.
-    run: Run<'a>,
+    excerpt: Excerpt<'a>,
     /// The index of `receipt` in the redo log.
     index: usize,
     /// The receipt to extend, with the time that decides the records' interval.
@@ -208,7 +208,7 @@ impl LogFile {
         &mut self,
         path: &Path,
         first: RecordId,
-        run: Run<'_>,
+        excerpt: Excerpt<'_>,
     ) -> io::Result<usize> {
         if self.archive.is_maintenance_due() {
             return Ok(0);
@@ -218,7 +218,7 @@ impl LogFile {
                 return Ok(0);
             }
 
-            let plan = file.plan(redo_log, Some(first), run)?;
+            let plan = file.plan(redo_log, Some(first), excerpt)?;
             if plan.receipt.records.end > first.1 || file.is_rotation_due(&plan) {
                 return Ok(0);
             }
@@ -233,7 +233,7 @@ impl LogFile {
     pub(super) fn write_directly(
         &mut self,
         path: &Path,
-        run: Run<'_>,
+        excerpt: Excerpt<'_>,
         deadline: Deadline,
     ) -> io::Result<usize> {
         if self.log.is_none() && self.deleted.is_none() && self.path.as_os_str().is_empty() {
@@ -241,7 +241,7 @@ impl LogFile {
             self.log = place.open_log().or_else(|| place.create_log(self.options.mode));
         }
         if self.is_redo_log_denied(path) {
-            return self.write_directly_without_lock(run);
+            return self.write_directly_without_lock(excerpt);
         }
 
         self.with_free_lock(path, deadline, |file, redo_log| {
@@ -252,14 +252,14 @@ impl LogFile {
                 return Ok(0);
             }
 
-            let plan = file.plan(redo_log, None, run)?;
+            let plan = file.plan(redo_log, None, excerpt)?;
             if file.is_rotation_due(&plan) {
                 return Ok(0);
             }
 
             file.write_header()?;
             file.append_unnumbered(redo_log, &plan)?;
-            Ok(run.count())
+            Ok(excerpt.count())
         })
     }
 
@@ -275,7 +275,7 @@ impl LogFile {
     }
 
     /// Appends one record without the redo log, unless that may have to wait.
-    fn write_directly_without_lock(&mut self, run: Run<'_>) -> io::Result<usize> {
+    fn write_directly_without_lock(&mut self, excerpt: Excerpt<'_>) -> io::Result<usize> {
         let may_await_replacement =
             !self.is_displaced && !self.is_current() && !self.is_outside_root();
         let is_local = self.log.as_mut().is_some_and(|log| !log.is_remote());
@@ -289,7 +289,7 @@ impl LogFile {
                 failed("open the redo log", &redo_path, &ErrorKind::PermissionDenied.into());
             self.warn_of_missing_redo_log(&error);
         }
-        self.write_at_least_once(run)
+        self.write_at_least_once(excerpt)
     }
 
     /// A daemon whose log directory belongs to root can do nothing about it, and needs the warning
@@ -364,11 +364,11 @@ impl LogFile {
     /// so no other writer may complete this write.
     fn append_unnumbered(&mut self, redo_log: &mut RedoLog, plan: &Plan<'_>) -> io::Result<()> {
         let rotation = &self.options.rotation;
-        let lines = plan.run.bytes();
+        let lines = plan.excerpt.bytes();
         let log = self.log.as_mut().expect("a plan is made for an open log");
         log.reserve(lines.len())?;
 
-        if !plan.run.has_verbatim() {
+        if !plan.excerpt.has_verbatim() {
             log.end_line()?;
         }
 
@@ -409,7 +409,7 @@ impl LogFile {
         redo_log.unlock();
     }
 
-    /// Appends as many records of `run` to the log file as fit before the next rotation, but at
+    /// Appends as many records of `excerpt` to the log file as fit before the next rotation, but at
     /// least one. `first` is the ID of the first one. Returns their number, or 0 if the call is
     /// cancelled.
     ///
@@ -419,7 +419,7 @@ impl LogFile {
         &mut self,
         path: &Path,
         first: RecordId,
-        run: Run<'_>,
+        excerpt: Excerpt<'_>,
         is_cancelled: &AtomicBool,
     ) -> io::Result<usize> {
         self.follow(path);
@@ -427,8 +427,8 @@ impl LogFile {
         // Another process may own the spool by now. Relaxed: the flag guards no data.
         let written = match &mut redo_log {
             _ if is_cancelled.load(Ordering::Relaxed) => Ok(0),
-            Some(redo_log) => self.write_exactly_once(redo_log, first, run),
-            None => self.write_at_least_once(run),
+            Some(redo_log) => self.write_exactly_once(redo_log, first, excerpt),
+            None => self.write_at_least_once(excerpt),
         };
 
         if let Some(redo_log) = &mut redo_log {
@@ -519,39 +519,39 @@ impl LogFile {
     }
 
     /// Without the lock, another writer could rotate at the same time, so this does not.
-    fn write_at_least_once(&mut self, run: Run<'_>) -> io::Result<usize> {
+    fn write_at_least_once(&mut self, excerpt: Excerpt<'_>) -> io::Result<usize> {
         let path = self.path.clone();
         let syncs = self.options.syncs;
         self.current_log()?;
         self.write_header()?;
         let log = self.current_log()?;
 
-        log.reserve(run.bytes().len())?;
-        if !run.has_verbatim() {
+        log.reserve(excerpt.bytes().len())?;
+        if !excerpt.has_verbatim() {
             log.end_line()?;
         }
-        log.append(run.bytes())?;
+        log.append(excerpt.bytes())?;
 
         if syncs {
             log.file()?.sync_data().map_err(|error| failed("sync", &path, &error))?;
         }
-        Ok(run.count())
+        Ok(excerpt.count())
     }
 
     fn write_exactly_once(
         &mut self,
         redo_log: &mut RedoLog,
         first: RecordId,
-        run: Run<'_>,
+        excerpt: Excerpt<'_>,
     ) -> io::Result<usize> {
         self.archive.maintain_if_due(&self.path, self.now_ms());
         redo_log.check()?;
         self.recover(redo_log)?;
         self.current_log()?;
 
-        let plan = self.plan(redo_log, Some(first), run)?;
+        let plan = self.plan(redo_log, Some(first), excerpt)?;
         if plan.receipt.records.end > first.1 {
-            return Ok(run.count().min((plan.receipt.records.end - first.1) as usize));
+            return Ok(excerpt.count().min((plan.receipt.records.end - first.1) as usize));
         }
 
         let mut is_overdue = false;
@@ -592,7 +592,7 @@ impl LogFile {
         &mut self,
         redo_log: &mut RedoLog,
         first: Option<RecordId>,
-        mut run: Run<'a>,
+        mut excerpt: Excerpt<'a>,
     ) -> io::Result<Plan<'a>> {
         let log = self.open_log();
         redo_log.copy_access(&log.metadata)?;
@@ -606,22 +606,22 @@ impl LogFile {
         receipt.time_ms = now_ms;
 
         // Records of an interval that has just ended are written by themselves, to its file.
-        let first_ms = run.first_ms().and_then(|it| u64::try_from(it).ok()).unwrap_or(0);
+        let first_ms = excerpt.first_ms().and_then(|it| u64::try_from(it).ok()).unwrap_or(0);
         let first_ms = first_ms.clamp(now_ms.saturating_sub(LATE_MS_MAX), now_ms);
         let end_ms = self.options.rotation.end_of_period(first_ms);
         if let Some(end_ms) = end_ms.filter(|end_ms| *end_ms <= now_ms) {
-            run = run.before(end_ms.cast_signed());
+            excerpt = excerpt.before(end_ms.cast_signed());
             // A late line does not take a file back to an interval that it has left.
             receipt.time_ms = (end_ms - 1).max(written_ms.min(now_ms));
         }
-        Ok(Plan { run, index, receipt, written_ms })
+        Ok(Plan { excerpt, index, receipt, written_ms })
     }
 
     /// Returns whether the open log file is old, or has no room for the first record of `plan`.
     fn is_rotation_due(&self, plan: &Plan<'_>) -> bool {
         let rotation = &self.options.rotation;
         let is_old = rotation.period_of(plan.written_ms) < rotation.period_of(plan.receipt.time_ms);
-        let is_full = plan.run.take(1).bytes().len() > self.room();
+        let is_full = plan.excerpt.take(1).bytes().len() > self.room();
         self.open_log().size > 0 && (is_old || is_full)
     }
 
@@ -639,32 +639,32 @@ impl LogFile {
         plan: &Plan<'_>,
         room: usize,
     ) -> io::Result<usize> {
-        let run = plan.run.within(room);
+        let excerpt = plan.excerpt.within(room);
         let mut receipt = plan.receipt.clone();
-        receipt.records.end += run.count() as u64;
+        receipt.records.end += excerpt.count() as u64;
 
         let writer = self.writer();
         let log = self.log.as_mut().expect("a plan is made for an open log");
-        log.reserve(run.bytes().len())?;
+        log.reserve(excerpt.bytes().len())?;
 
-        let intent = match redo_log.stage(run.bytes(), plan.index, receipt) {
+        let intent = match redo_log.stage(excerpt.bytes(), plan.index, receipt) {
             // The process's limit on file sizes may be below the size of the redo log.
             Err(error) if error.kind() == ErrorKind::FileTooLarge => {
                 let error = failed("write the redo log of", &self.path, &error);
                 self.warnings.add(Fault::NoRedoLog, &error);
                 self.is_redo_log_full = true;
-                return self.write_at_least_once(run);
+                return self.write_at_least_once(excerpt);
             }
             staged => staged?,
         };
 
         self.obsolete = None;
         // A formatter's records need not end in a newline, so a file of them has no partial lines.
-        if !run.has_verbatim() {
+        if !excerpt.has_verbatim() {
             log.end_line()?;
         }
-        writer.begin(redo_log, intent, log, run.bytes())?;
-        Ok(run.count())
+        writer.begin(redo_log, intent, log, excerpt.bytes())?;
+        Ok(excerpt.count())
     }
 
     fn open_log(&self) -> &OpenLog {

@@ -2,7 +2,7 @@
 
 use crate::outputs::local::StoredBatch;
 use crate::outputs::local::line::{Display, LineStyle, Renderer, allows_colour};
-use crate::outputs::local::lines::Run;
+use crate::outputs::local::lines::Excerpt;
 use crate::outputs::local::printer::Printer;
 use crate::sys::sync::mutex::Mutex;
 
@@ -48,12 +48,12 @@ impl Diversion {
         std::mem::take(&mut diverted.lines)
     }
 
-    /// Takes all of `run` if a call is waiting, and returns whether it has.
-    pub(super) fn try_divert(&self, run: Run<'_>) -> bool {
+    /// Takes all of `excerpt` if a call is waiting, and returns whether it has.
+    pub(super) fn try_divert(&self, excerpt: Excerpt<'_>) -> bool {
         let mut diverted = self.0.lock();
         let is_awaited = diverted.waiting_calls > 0;
         if is_awaited {
-            diverted.lines.extend_from_slice(run.bytes());
+            diverted.lines.extend_from_slice(excerpt.bytes());
         }
         is_awaited
     }

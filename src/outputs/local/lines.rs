@@ -22,7 +22,7 @@ struct Mark {
 
 /// Some consecutive whole records of [`Lines`].
 #[derive(Clone, Copy)]
-pub(crate) struct Run<'a> {
+pub(crate) struct Excerpt<'a> {
     lines: &'a Lines,
     start: usize,
     marks: &'a [Mark],
@@ -43,8 +43,8 @@ impl Lines {
         self.marks.push(Mark { end: self.bytes.len(), timestamp_ms });
     }
 
-    pub(super) fn all(&self) -> Run<'_> {
-        Run { lines: self, start: 0, marks: &self.marks }
+    pub(super) fn all(&self) -> Excerpt<'_> {
+        Excerpt { lines: self, start: 0, marks: &self.marks }
     }
 
     /// Returns one record for each line of `text`.
@@ -59,7 +59,7 @@ impl Lines {
     }
 }
 
-impl<'a> Run<'a> {
+impl<'a> Excerpt<'a> {
     pub(super) fn bytes(self) -> &'a [u8] {
         let end = self.marks.last().map_or(self.start, |mark| mark.end);
         &self.lines.bytes[self.start..end]

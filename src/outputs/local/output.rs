@@ -11,7 +11,7 @@ use std::sync::{Arc, MutexGuard, OnceLock};
 use std::time::Duration;
 
 use crate::outputs::local::line::{Display, LineStyle, Renderer, allows_colour};
-use crate::outputs::local::lines::Run;
+use crate::outputs::local::lines::Excerpt;
 use crate::outputs::local::printer::{Printer, StoredBatch};
 use crate::outputs::local::sink::Sink;
 use crate::outputs::local::target::is_special;
@@ -106,7 +106,7 @@ impl Output {
         };
 
         if !printer.is_slow() && printer.render(renderer, batch, 0..1, true) {
-            let write = &mut |_, run: Run<'_>| sink.write_directly(run, deadline);
+            let write = &mut |_, excerpt: Excerpt<'_>| sink.write_directly(excerpt, deadline);
             // The writer thread meets any error again, and the sender reports it.
             if let Err(error) =
                 printer.print(write, &mut |records, bytes| written.add(records, bytes))
@@ -137,7 +137,9 @@ impl Output {
         // Relaxed, both: the time only feeds the statistics and bounds a wait.
         self.began_at.store(clock::monotonic_nanos().max(1), Ordering::Relaxed);
         let (instance, number) = first;
-        let write = &mut |done, run: Run<'_>| sink.write_at_once((instance, number + done), run);
+        let write = &mut |done, excerpt: Excerpt<'_>| {
+            sink.write_at_once((instance, number + done), excerpt)
+        };
         let _met_again_by_the_writer_thread =
             printer.print(write, &mut |records, bytes| written.add(records, bytes));
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use crate::batch::{self, Codec, HEADER_BYTES, Header, RECORDS_BYTES_MAX_HARD, RecordIter};
 use crate::outputs::local::line::Renderer;
-use crate::outputs::local::lines::{Lines, Run};
+use crate::outputs::local::lines::{Excerpt, Lines};
 use crate::primitives::clock;
 use crate::primitives::ids::Moment;
 
@@ -93,7 +93,7 @@ impl Printer {
     /// Returns whether all are written.
     pub(super) fn print(
         &mut self,
-        write: &mut dyn FnMut(u64, Run<'_>) -> io::Result<usize>,
+        write: &mut dyn FnMut(u64, Excerpt<'_>) -> io::Result<usize>,
         on_written: &mut dyn FnMut(u64, u64),
     ) -> io::Result<bool> {
         let mut done = 0;

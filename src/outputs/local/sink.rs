@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
 use crate::outputs::local::file::LogFile;
-use crate::outputs::local::lines::Run;
+use crate::outputs::local::lines::Excerpt;
 use crate::outputs::local::stream::Stream;
 use crate::outputs::local::target::is_special;
 use crate::outputs::local::warnings::FileWarnings;
@@ -93,27 +93,27 @@ impl Sink {
         }
     }
 
-    /// Writes one or more records from the start of `run`, the first of which has the ID `first`.
-    /// Returns how many are now written, or 0 if the call is cancelled.
+    /// Writes one or more records from the start of `excerpt`, the first of which has the ID
+    /// `first`. Returns how many are now written, or 0 if the call is cancelled.
     pub(super) fn write(
         &mut self,
         first: RecordId,
-        run: Run<'_>,
+        excerpt: Excerpt<'_>,
         is_cancelled: &AtomicBool,
     ) -> io::Result<usize> {
         self.follow_reopened_stream();
         match (&self.place, &self.pinned) {
-            (LocalTarget::File(path), _) => match self.file.write_at_once(path, first, run)? {
-                0 if is_special(path) => self.stream.write_special(path, run, is_cancelled),
-                0 => self.file.write(path, first, run, is_cancelled),
+            (LocalTarget::File(path), _) => match self.file.write_at_once(path, first, excerpt)? {
+                0 if is_special(path) => self.stream.write_special(path, excerpt, is_cancelled),
+                0 => self.file.write(path, first, excerpt, is_cancelled),
                 written => Ok(written),
             },
             (_, Some(pinned)) => {
-                let is_diverted = self.diversion.try_divert(run);
+                let is_diverted = self.diversion.try_divert(excerpt);
                 if is_diverted {
-                    return Ok(run.count());
+                    return Ok(excerpt.count());
                 }
-                self.stream.write_pinned(pinned, run, is_cancelled)
+                self.stream.write_pinned(pinned, excerpt, is_cancelled)
             }
             (_, None) => Err(io::ErrorKind::NotConnected.into()),
         }
@@ -121,16 +121,20 @@ impl Sink {
 
     /// Like [`Sink::write`], but returns 0 instead of waiting for a reader or another writer, and
     /// instead of creating, rotating or repairing a file.
-    pub(super) fn write_at_once(&mut self, first: RecordId, run: Run<'_>) -> io::Result<usize> {
+    pub(super) fn write_at_once(
+        &mut self,
+        first: RecordId,
+        excerpt: Excerpt<'_>,
+    ) -> io::Result<usize> {
         self.follow_reopened_stream();
         match (&self.place, &self.pinned) {
-            (LocalTarget::File(path), _) => self.file.write_at_once(path, first, run),
+            (LocalTarget::File(path), _) => self.file.write_at_once(path, first, excerpt),
             (_, Some(pinned)) => {
-                let is_diverted = self.diversion.try_divert(run);
+                let is_diverted = self.diversion.try_divert(excerpt);
                 if is_diverted {
-                    return Ok(run.count());
+                    return Ok(excerpt.count());
                 }
-                self.stream.write_at_once(pinned, run)
+                self.stream.write_at_once(pinned, excerpt)
             }
             (_, None) => Ok(0),
         }
@@ -138,11 +142,15 @@ impl Sink {
 
     /// Like [`Sink::write_at_once`], for one record that is in no spool. It waits for another
     /// writer until `deadline`.
-    pub(super) fn write_directly(&mut self, run: Run<'_>, deadline: Deadline) -> io::Result<usize> {
+    pub(super) fn write_directly(
+        &mut self,
+        excerpt: Excerpt<'_>,
+        deadline: Deadline,
+    ) -> io::Result<usize> {
         self.follow_reopened_stream();
         match (&self.place, &self.pinned) {
-            (LocalTarget::File(path), _) => self.file.write_directly(path, run, deadline),
-            (_, Some(pinned)) => self.stream.write_directly(pinned, run),
+            (LocalTarget::File(path), _) => self.file.write_directly(path, excerpt, deadline),
+            (_, Some(pinned)) => self.stream.write_directly(pinned, excerpt),
             (_, None) => Ok(0),
         }
     }

@@ -12,7 +12,7 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use crate::outputs::local::lines::Run;
+use crate::outputs::local::lines::Excerpt;
 use crate::sys::fs::descriptor::Descriptor;
 use crate::sys::fs::file::FileSystem;
 use crate::sys::fs::standard_stream::PinnedStream;
@@ -44,29 +44,29 @@ pub(super) struct Stream {
 type Access<'a> = &'a dyn Fn() -> io::Result<&'a File>;
 
 impl Stream {
-    /// Writes one or more records from the start of `run` to `stream`, which is standard
+    /// Writes one or more records from the start of `excerpt` to `stream`, which is standard
     /// output or standard error. Returns their number, or 0 if cancelled.
     pub(super) fn write_pinned(
         &mut self,
         stream: &PinnedStream,
-        run: Run<'_>,
+        excerpt: Excerpt<'_>,
         is_cancelled: &AtomicBool,
     ) -> io::Result<usize> {
-        self.write(&|| stream.get(), run, is_cancelled)
+        self.write(&|| stream.get(), excerpt, is_cancelled)
     }
 
-    /// Writes one or more records from the start of `run` to the FIFO or device at `path`.
+    /// Writes one or more records from the start of `excerpt` to the FIFO or device at `path`.
     /// Returns their number, or 0 if cancelled.
     pub(super) fn write_special(
         &mut self,
         path: &Path,
-        run: Run<'_>,
+        excerpt: Excerpt<'_>,
         is_cancelled: &AtomicBool,
     ) -> io::Result<usize> {
         let flags = libc::O_NONBLOCK | libc::O_NOCTTY;
         let open = || OpenOptions::new().append(true).custom_flags(flags).open(path);
         let stream = self.kept.take().map_or_else(|| open().map(Descriptor::new), Ok)?;
-        let count = self.write(&|| stream.get(), run, is_cancelled)?;
+        let count = self.write(&|| stream.get(), excerpt, is_cancelled)?;
         self.kept = Some(stream);
         Ok(count)
     }
@@ -76,15 +76,15 @@ impl Stream {
     pub(super) fn write_at_once(
         &mut self,
         stream: &PinnedStream,
-        run: Run<'_>,
+        excerpt: Excerpt<'_>,
     ) -> io::Result<usize> {
-        let run = run.within(libc::PIPE_BUF);
-        let bytes = run.bytes().len();
+        let excerpt = excerpt.within(libc::PIPE_BUF);
+        let bytes = excerpt.bytes().len();
         if !stream.is_pipe() || bytes > AT_ONCE_BYTES_MAX {
             return Ok(0);
         }
         let file = stream.get()?;
-        if stream::wait_writable(file, bytes, 0) { self.write_once(file, run) } else { Ok(0) }
+        if stream::wait_writable(file, bytes, 0) { self.write_once(file, excerpt) } else { Ok(0) }
     }
 
     /// Like [`Stream::write_at_once`], for one record. It also writes to a terminal that has room,
@@ -92,33 +92,33 @@ impl Stream {
     pub(super) fn write_directly(
         &mut self,
         stream: &PinnedStream,
-        run: Run<'_>,
+        excerpt: Excerpt<'_>,
     ) -> io::Result<usize> {
         if stream.is_pipe() {
-            return self.write_at_once(stream, run);
+            return self.write_at_once(stream, excerpt);
         }
         if stream.is_terminal() {
-            return self.write_once(&stream.open_terminal()?, run);
+            return self.write_once(&stream.open_terminal()?, excerpt);
         }
         let file = stream.get()?;
         let is_remote = || FileSystem::of_file(file).is_ok_and(|it| it.is_remote());
         if *self.is_remote.get_or_insert_with(is_remote) {
             return Ok(0);
         }
-        self.write_once(file, run)
+        self.write_once(file, excerpt)
     }
 
     /// Makes one system call. A record that it has not written whole is written again later.
-    fn write_once(&mut self, mut file: &File, run: Run<'_>) -> io::Result<usize> {
+    fn write_once(&mut self, mut file: &File, excerpt: Excerpt<'_>) -> io::Result<usize> {
         if self.is_torn {
             return Ok(0);
         }
-        let written = file.write(run.bytes())?;
-        if written == run.bytes().len() {
-            return Ok(run.count());
+        let written = file.write(excerpt.bytes())?;
+        if written == excerpt.bytes().len() {
+            return Ok(excerpt.count());
         }
         self.is_torn = true;
-        self.fragment = run.bytes()[..written].to_vec();
+        self.fragment = excerpt.bytes()[..written].to_vec();
         Ok(0)
     }
 
@@ -127,18 +127,18 @@ impl Stream {
     fn write(
         &mut self,
         stream: Access<'_>,
-        run: Run<'_>,
+        excerpt: Excerpt<'_>,
         is_cancelled: &AtomicBool,
     ) -> io::Result<usize> {
-        let run = run.within(libc::PIPE_BUF);
+        let excerpt = excerpt.within(libc::PIPE_BUF);
         let fragment = std::mem::take(&mut self.fragment);
-        let rest = run.bytes().strip_prefix(fragment.as_slice()).unwrap_or(run.bytes());
-        let continues_line = rest.len() < run.bytes().len();
+        let rest = excerpt.bytes().strip_prefix(fragment.as_slice()).unwrap_or(excerpt.bytes());
+        let continues_line = rest.len() < excerpt.bytes().len();
         if self.is_torn && !continues_line && !self.write_all(stream, b"\n", is_cancelled)? {
             return Ok(0);
         }
         let is_written = self.write_all(stream, rest, is_cancelled)?;
-        Ok(if is_written { run.count() } else { 0 })
+        Ok(if is_written { excerpt.count() } else { 0 })
     }
 
     /// Writes all of `rest`, and returns false if the call was cancelled. It waits in `poll` rather

@@ -6,7 +6,7 @@ use std::time::{Duration, SystemTime};
 
 use tempfile::TempDir;
 
-use super::lines::{Lines, Run};
+use super::lines::{Excerpt, Lines};
 use super::redo_log::{Intent, RedoLog};
 use super::sink::Sink;
 use super::warnings::FileWarnings;
@@ -430,8 +430,8 @@ fn verbatim_records_stay_whole_and_single_whatever_their_bytes() {
     let rotation = Rotation { bytes: Some(5), ..Rotation::default() };
     let write = |skipped: usize, count: usize| {
         let mut sink = site.sink(FileOptions { rotation: rotation.clone(), ..Default::default() });
-        let run = lines.all().skip(skipped).take(count);
-        sink.write((DEAD, skipped as u64), run, &false.into()).unwrap()
+        let excerpt = lines.all().skip(skipped).take(count);
+        sink.write((DEAD, skipped as u64), excerpt, &false.into()).unwrap()
     };
     assert_eq!(write(0, 4), 2);
     assert_eq!(write(2, 1), 1);
@@ -442,9 +442,9 @@ fn verbatim_records_stay_whole_and_single_whatever_their_bytes() {
 
 #[test]
 fn a_write_at_once_leaves_all_that_may_take_long() {
-    type Write = fn(&mut Sink, u64, Run<'_>) -> io::Result<usize>;
-    let numbered: Write = |sink, number, run| sink.write_at_once((OTHER, number), run);
-    let direct: Write = |sink, _, run| sink.write_directly(run, Deadline::NOW);
+    type Write = fn(&mut Sink, u64, Excerpt<'_>) -> io::Result<usize>;
+    let numbered: Write = |sink, number, excerpt| sink.write_at_once((OTHER, number), excerpt);
+    let direct: Write = |sink, _, excerpt| sink.write_directly(excerpt, Deadline::NOW);
     type Obstacle = fn(&Site) -> Option<RedoLog>;
     let lock: Obstacle = |site| {
         let mut redo_log = RedoLog::open(&Companion::RedoLog.path(&site.path)).unwrap();

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use crate::batch::HEADER_BYTES;
 use crate::outputs::local::line::{LineStyle, Renderer};
-use crate::outputs::local::lines::Run;
+use crate::outputs::local::lines::Excerpt;
 use crate::outputs::local::output::Parts;
 use crate::outputs::local::printer::StoredBatch;
 use crate::outputs::local::sink::Sink;
@@ -290,11 +290,11 @@ impl Worker {
 
         let mut former_sink = former_file.and_then(|path| self.former_sink(path));
         let sink = former_sink.as_mut().unwrap_or(sink);
-        let write = &mut |done, run: Run<'_>| {
+        let write = &mut |done, excerpt: Excerpt<'_>| {
             if self.is_cancelled() {
                 return Ok(0);
             }
-            sink.write((instance, records.start + done), run, &self.is_cancelled)
+            sink.write((instance, records.start + done), excerpt, &self.is_cancelled)
         };
         let on_written = &mut |records, bytes| self.progress.lock().written.add(records, bytes);
         if !printer.print(write, on_written)? {

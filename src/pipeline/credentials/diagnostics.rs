@@ -33,7 +33,7 @@ const KNOWN_CAUSES: &[&str] = &[
 ];
 #[cfg(feature = "cli")]
 const LINES_MAX: usize = 3;
-/// A run of this many letters and digits may be a key, if it has both.
+/// A sequence of this many letters and digits may be a key, if it has both.
 #[cfg(feature = "cli")]
 const KEY_BYTES_MIN: usize = 7;
 
@@ -87,10 +87,10 @@ fn labelled_secrets(text: &str) -> impl Iterator<Item = &str> {
 
 #[cfg(feature = "cli")]
 fn without_keys(line: &str) -> String {
-    let is_key = |run: &&str| {
+    let is_key = |sequence: &&str| {
         // A trailing digit is usually a version, as in `python3`.
-        let stem = run.strip_suffix(char::is_numeric).unwrap_or(run);
-        run.len() >= KEY_BYTES_MIN
+        let stem = sequence.strip_suffix(char::is_numeric).unwrap_or(sequence);
+        sequence.len() >= KEY_BYTES_MIN
             && stem.contains(char::is_numeric)
             && stem.contains(char::is_alphabetic)
     };

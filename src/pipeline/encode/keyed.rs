@@ -1,4 +1,4 @@
-//! Sorts the keyed records of a slice by partition, so that the sender copies them in runs.
+//! Sorts the keyed records of a slice by partition, so that the sender copies them in ranges.
 
 use std::num::NonZeroU32;
 

@@ -1,7 +1,7 @@
 //! A destination's losses, from their occurrence to the acknowledgement of their reports.
 //!
-//! [`Losses`] holds them, and `ends` has the ends of instances that receivers have yet to learn.
-//! This is the lowest folder of the pipeline, and may use no other part of it.
+//! [`LossTracker`] holds them, and `ends` has the ends of instances that receivers have yet to
+//! learn. This is the lowest folder of the pipeline, and may use no other part of it.
 //!
 //! ```text
 //! sender: lost records ----.                 .--> file in the slot, for the next process
@@ -94,7 +94,7 @@ struct Round {
     has_lost_report: bool,
 }
 
-/// What [`Losses::write_reports`] has written.
+/// What [`LossTracker::write_reports`] has written.
 #[derive(Debug, Default)]
 pub(crate) struct Written {
     /// The number of reports of lost records.
@@ -107,7 +107,7 @@ pub(crate) struct Written {
 }
 
 #[derive(Debug)]
-pub(crate) struct Losses {
+pub(crate) struct LossTracker {
     own: InstanceId,
     pub journal: Journal,
     pub causes: Causes,
@@ -128,7 +128,7 @@ pub(crate) struct Losses {
 }
 
 /// Methods that collect losses and keep them safe.
-impl Losses {
+impl LossTracker {
     /// `own` is the ID of the client's own instance.
     pub(crate) fn new(own: InstanceId) -> Self {
         Self {
@@ -189,7 +189,7 @@ impl Losses {
 }
 
 /// Methods that decide when reports are written, and to which topics.
-impl Losses {
+impl LossTracker {
     pub(crate) fn set_default_topic(&mut self, topic: &str) {
         self.topics.set_default(topic);
     }
@@ -254,7 +254,8 @@ impl Losses {
     }
 
     /// Writes a round of reports to the empty `slice`, whose first record will get the number
-    /// `first_record`. [`Losses::can_report`] must hold. With `has_keys`, each report gets a key.
+    /// `first_record`. [`LossTracker::can_report`] must hold. With `has_keys`, each report gets a
+    /// key.
     pub(crate) fn write_reports(
         &mut self,
         slice: &mut Slice,
@@ -305,7 +306,7 @@ impl Losses {
 }
 
 /// Methods that follow the outcomes of reports.
-impl Losses {
+impl LossTracker {
     /// Notes that reports are about to be withdrawn from `topic`, which is blocked.
     pub(crate) fn on_withdrawal(&mut self, topic: &Arc<str>) {
         self.topics.on_report_withdrawn(topic);

@@ -11,13 +11,13 @@ const REJECTED: Option<Resolution> = Some(Resolution::Dropped(DropReason::Reject
 
 /// Plays the batcher and the sender of a client whose URL has the topic `app`.
 struct Client {
-    losses: Losses,
+    losses: LossTracker,
     next_record: u64,
 }
 
 impl Client {
     fn new() -> Self {
-        let mut losses = Losses::new(OWN);
+        let mut losses = LossTracker::new(OWN);
         losses.set_default_topic("app");
         Self { losses, next_record: 1_000 }
     }

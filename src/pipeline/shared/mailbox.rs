@@ -5,7 +5,7 @@
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, MutexGuard};
 
-use crate::pipeline::losses::Losses;
+use crate::pipeline::losses::LossTracker;
 use crate::pipeline::losses::ends::Ends;
 use crate::pipeline::shared::adoption_state::AdoptionState;
 use crate::pipeline::shared::local_output::LocalOutput;
@@ -30,7 +30,7 @@ pub(crate) struct Mailbox {
     pub(crate) adoption: AdoptionState,
     pub(crate) threads: ThreadFlags,
     local_output: Option<Arc<LocalOutput>>,
-    losses: Mutex<Losses>,
+    losses: Mutex<LossTracker>,
     ends: Mutex<Ends>,
     inventory: Mutex<Inventory>,
     /// Why the sender should next consider an eviction.
@@ -55,7 +55,7 @@ impl Mailbox {
             adoption: AdoptionState::default(),
             threads: ThreadFlags::default(),
             local_output,
-            losses: Mutex::new(Losses::new(own)),
+            losses: Mutex::new(LossTracker::new(own)),
             ends: Mutex::default(),
             inventory: Mutex::default(),
             occasion: Mutex::new(Occasion::Routine),
@@ -164,7 +164,7 @@ impl Mailbox {
         self.slot_repair_requested.swap(false, Ordering::AcqRel)
     }
 
-    pub(crate) fn losses(&self) -> MutexGuard<'_, Losses> {
+    pub(crate) fn losses(&self) -> MutexGuard<'_, LossTracker> {
         self.losses.lock()
     }
 

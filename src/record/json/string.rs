@@ -111,7 +111,7 @@ fn is_plain<const ASCII: bool>(block: &[u8; BLOCK_BYTES]) -> bool {
 
 #[inline(always)]
 fn first_special<const ASCII: bool>(word: u64) -> Option<usize> {
-    // On seven-bit lanes, additions do not carry into the next lane.
+    // With seven bits in each byte, additions do not carry into the next byte.
     let low = word & !HIGH_BITS;
     let is_not = |byte: u8| (low ^ (u64::from(byte) * ONES)) + 0x7f * ONES;
     let is_printable = (low + 0x60 * ONES) & !(low + ONES);

@@ -9,7 +9,7 @@ const TEN_TO_THE_8: u64 = 100_000_000;
 /// significant digit in the lowest byte. The bytes are the values 0 to 9, not ASCII.
 #[inline(always)]
 fn digit_values(number: u64) -> u64 {
-    // Each division is a multiplication that is exact in the range of its lanes.
+    // Each division is a multiplication that is exact in the range of the packed values.
     let high = (number * 109_951_163) >> 40;
     let fours = high | (number - high * 10_000) << 32;
     let high = ((fours * 10_486) >> 20) & 0x7f_0000_007f;

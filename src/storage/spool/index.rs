@@ -1,8 +1,8 @@
 //! An index of the stored batches (frames) that still have pending records, by queue.
 //!
-//! A queue is a list of runs, each with up to [`RUN_FRAMES_MAX`] frames of one segment. The entries
-//! of a long backlog are unloaded and read again from the segment when needed, so memory grows per
-//! run and not per frame.
+//! A queue is a list of buckets, each with up to [`BUCKET_FRAMES_MAX`] frames of one segment. The
+//! entries of a long backlog are unloaded and read again from the segment when needed, so memory
+//! grows per bucket and not per frame.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
@@ -13,7 +13,7 @@ use crate::storage::spool::frame::Frame;
 use crate::storage::spool::segment_state::FrameTotals;
 use crate::sys::backport;
 
-const RUN_FRAMES_MAX: u64 = 256;
+const BUCKET_FRAMES_MAX: u64 = 256;
 /// The number of index entries (about 56 bytes each) to keep in memory. Beyond it, the entries of
 /// newer batches are evicted, and read again from their segments when needed.
 const LOADED_MAX: usize = 1 << 14;
@@ -136,12 +136,12 @@ impl Entry {
 /// Consecutive pending batches of one queue in one segment. Other batches may lie between them in
 /// the file.
 #[derive(Clone, Debug)]
-pub(super) struct Run {
+pub(super) struct Bucket {
     pub(super) first: Entry,
     pub(super) last: Entry,
     pub(super) totals: FrameTotals,
-    /// The first record number of each batch in this run that is already resolved. These batches
-    /// are skipped when the run's index entries are rebuilt from the segment file.
+    /// The first record number of each batch in this bucket that is already resolved. These batches
+    /// are skipped when the bucket's index entries are rebuilt from the segment file.
     ///
     /// The outcomes in the file cannot serve this purpose, because a corrupt outcome reads as
     /// pending.
@@ -153,21 +153,21 @@ pub(super) struct Run {
 
 #[derive(Debug, Default)]
 struct Queue {
-    /// The queue's batches in record order, divided into runs: consecutive batches from one
-    /// segment. Each key is the number of the run's original first record, even after that record
-    /// is resolved.
-    runs: BTreeMap<u64, Run>,
+    /// The queue's batches in record order, divided into buckets: consecutive batches from one
+    /// segment. Each key is the number of the bucket's original first record, even after that
+    /// record is resolved.
+    buckets: BTreeMap<u64, Bucket>,
     totals: FrameTotals,
 }
 
 impl Queue {
-    /// Finds the first run (consecutive batches from one segment) that contains the record number
-    /// `record` or comes after it. Returns the run's map key and the run.
-    fn run_from(&mut self, record: u64) -> Option<(u64, &mut Run)> {
-        let at_or_before = self.runs.range(..=record).next_back();
-        let covering = at_or_before.filter(|(_, run)| run.last.records().end > record);
+    /// Finds the first bucket (consecutive batches from one segment) that contains the record
+    /// number `record` or comes after it. Returns the bucket's map key and the bucket.
+    fn bucket_from(&mut self, record: u64) -> Option<(u64, &mut Bucket)> {
+        let at_or_before = self.buckets.range(..=record).next_back();
+        let covering = at_or_before.filter(|(_, bucket)| bucket.last.records().end > record);
         let start = covering.map_or(record.saturating_add(1), |(start, _)| *start);
-        self.runs.range_mut(start..).next().map(|(start, run)| (*start, run))
+        self.buckets.range_mut(start..).next().map(|(start, bucket)| (*start, bucket))
     }
 }
 
@@ -185,28 +185,29 @@ impl Index {
         let queue = self.queues.entry(key).or_default();
         queue.totals.add(&entry.totals());
 
-        if let Some((_, run)) = queue.runs.range_mut(..entry.first_record).next_back() {
-            let is_loaded = !run.entries.is_empty();
-            if run.first.segment == entry.segment && run.totals.batches < RUN_FRAMES_MAX {
-                run.last = entry;
-                run.totals.add(&entry.totals());
+        if let Some((_, bucket)) = queue.buckets.range_mut(..entry.first_record).next_back() {
+            let is_loaded = !bucket.entries.is_empty();
+            if bucket.first.segment == entry.segment && bucket.totals.batches < BUCKET_FRAMES_MAX {
+                bucket.last = entry;
+                bucket.totals.add(&entry.totals());
                 if is_loaded {
-                    run.entries.push_back(entry);
+                    bucket.entries.push_back(entry);
                     self.loaded += 1;
                 }
                 return;
             }
 
-            // The previous run is complete, and its entries can be read again when they are needed.
+            // The previous bucket is complete, and its entries can be read again when they are
+            // needed.
             if self.loaded >= LOADED_MAX {
-                self.loaded -= std::mem::take(&mut run.entries).len();
+                self.loaded -= std::mem::take(&mut bucket.entries).len();
             }
         }
 
         let totals = entry.totals();
         let entries = [entry].into();
-        let run = Run { first: entry, last: entry, totals, resolved: Vec::new(), entries };
-        queue.runs.insert(entry.first_record, run);
+        let bucket = Bucket { first: entry, last: entry, totals, resolved: Vec::new(), entries };
+        queue.buckets.insert(entry.first_record, bucket);
         self.loaded += 1;
     }
 
@@ -217,49 +218,50 @@ impl Index {
     /// the batch from being queued then.
     pub(super) fn skip(&mut self, key: &QueueKey, entry: &Entry) {
         if let Some(queue) = self.queues.get_mut(key)
-            && let Some((_, run)) = queue.runs.range_mut(..entry.first_record).next_back()
-            && run.first.segment == entry.segment
+            && let Some((_, bucket)) = queue.buckets.range_mut(..entry.first_record).next_back()
+            && bucket.first.segment == entry.segment
         {
-            run.resolved.push(entry.first_record);
+            bucket.resolved.push(entry.first_record);
         }
     }
 
     /// Returns the queue's first pending batch that contains `record` or comes after it, or `None`
-    /// if there is none. If its entry was evicted from memory, returns as the error the `Run` that
-    /// the caller must load before it tries again.
+    /// if there is none. If its entry was evicted from memory, returns as the error the `Bucket`
+    /// that the caller must load before it tries again.
     pub(super) fn find(
         &mut self,
         key: &QueueKey,
         record: u64,
-    ) -> Result<Option<&mut Entry>, Box<Run>> {
-        let Some((_, run)) = self.queues.get_mut(key).and_then(|queue| queue.run_from(record))
+    ) -> Result<Option<&mut Entry>, Box<Bucket>> {
+        let Some((_, bucket)) =
+            self.queues.get_mut(key).and_then(|queue| queue.bucket_from(record))
         else {
             return Ok(None);
         };
-        if run.entries.is_empty() {
-            return Err(Box::new(run.clone()));
+        if bucket.entries.is_empty() {
+            return Err(Box::new(bucket.clone()));
         }
 
-        let index = run.entries.partition_point(|entry| entry.records().end <= record);
-        Ok(run.entries.get_mut(index))
+        let index = bucket.entries.partition_point(|entry| entry.records().end <= record);
+        Ok(bucket.entries.get_mut(index))
     }
 
-    /// Puts the evicted index entries of `run` back in memory. `entries` are those that were read
-    /// again from its segment.
-    pub(super) fn load(&mut self, key: &QueueKey, run: &Run, entries: Vec<Entry>) {
+    /// Puts the evicted index entries of `bucket` back in memory. `entries` are those that were
+    /// read again from its segment.
+    pub(super) fn load(&mut self, key: &QueueKey, bucket: &Bucket, entries: Vec<Entry>) {
         if self.loaded >= 2 * LOADED_MAX {
-            let runs = self.queues.values_mut().flat_map(|queue| queue.runs.values_mut());
-            for run in runs {
-                run.entries = VecDeque::new();
+            let buckets = self.queues.values_mut().flat_map(|queue| queue.buckets.values_mut());
+            for bucket in buckets {
+                bucket.entries = VecDeque::new();
             }
             self.loaded = 0;
         }
 
         let Some(queue) = self.queues.get_mut(key) else { return };
-        let Some((start, _)) = queue.run_from(run.first.first_record) else { return };
+        let Some((start, _)) = queue.bucket_from(bucket.first.first_record) else { return };
 
-        queue.runs.remove(&start);
-        queue.totals.subtract(&run.totals);
+        queue.buckets.remove(&start);
+        queue.totals.subtract(&bucket.totals);
         if let Some((first, last)) = entries.first().copied().zip(entries.last().copied()) {
             let mut totals = FrameTotals::default();
             for entry in &entries {
@@ -267,10 +269,10 @@ impl Index {
             }
             queue.totals.add(&totals);
             self.loaded += entries.len();
-            let resolved = run.resolved.clone();
+            let resolved = bucket.resolved.clone();
             let entries = entries.into();
-            queue.runs.insert(start, Run { first, last, totals, resolved, entries });
-        } else if queue.runs.is_empty() {
+            queue.buckets.insert(start, Bucket { first, last, totals, resolved, entries });
+        } else if queue.buckets.is_empty() {
             self.queues.remove(key);
         }
     }
@@ -279,27 +281,27 @@ impl Index {
     /// which ensures that it is in memory.
     pub(super) fn remove(&mut self, key: &QueueKey, entry: &Entry) {
         let Some(queue) = self.queues.get_mut(key) else { return };
-        let Some((start, run)) = queue.run_from(entry.first_record) else { return };
+        let Some((start, bucket)) = queue.bucket_from(entry.first_record) else { return };
 
-        let index = run.entries.partition_point(|it| it.first_record < entry.first_record);
-        run.entries.remove(index);
+        let index = bucket.entries.partition_point(|it| it.first_record < entry.first_record);
+        bucket.entries.remove(index);
         if index > 0 {
-            run.resolved.push(entry.first_record);
+            bucket.resolved.push(entry.first_record);
         }
-        run.totals.subtract(&entry.totals());
-        match run.entries.front().zip(run.entries.back()) {
+        bucket.totals.subtract(&entry.totals());
+        match bucket.entries.front().zip(bucket.entries.back()) {
             Some((first, last)) => {
-                run.first = *first;
-                run.last = *last;
+                bucket.first = *first;
+                bucket.last = *last;
             }
             None => {
-                queue.runs.remove(&start);
+                queue.buckets.remove(&start);
             }
         }
 
         self.loaded -= 1;
         queue.totals.subtract(&entry.totals());
-        if queue.runs.is_empty() {
+        if queue.buckets.is_empty() {
             self.queues.remove(key);
         }
     }
@@ -308,11 +310,13 @@ impl Index {
     /// segment boundaries.
     pub(super) fn remove_segments(&mut self, records: &Range<u64>) {
         self.queues.retain(|_, queue| {
-            for (_, run) in backport::extract_if(&mut queue.runs, records.clone(), |_, _| true) {
-                queue.totals.subtract(&run.totals);
-                self.loaded -= run.entries.len();
+            for (_, bucket) in
+                backport::extract_if(&mut queue.buckets, records.clone(), |_, _| true)
+            {
+                queue.totals.subtract(&bucket.totals);
+                self.loaded -= bucket.entries.len();
             }
-            !queue.runs.is_empty()
+            !queue.buckets.is_empty()
         });
     }
 
@@ -340,8 +344,8 @@ pub(crate) struct QueueInfo {
 
 impl QueueInfo {
     fn of(queue: &Queue) -> Option<Self> {
-        let (_, first) = queue.runs.first_key_value()?;
-        let (_, last) = queue.runs.last_key_value()?;
+        let (_, first) = queue.buckets.first_key_value()?;
+        let (_, last) = queue.buckets.last_key_value()?;
         let FrameTotals { bytes, error_bytes, .. } = queue.totals;
         Some(Self { oldest: first.first, newest: last.last, bytes, error_bytes })
     }

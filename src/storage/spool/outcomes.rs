@@ -146,7 +146,9 @@ impl Outcomes {
 
     /// Returns the ranges within `records` that have no outcome yet.
     pub(crate) fn unresolved(&self, records: &Range<u64>) -> impl Iterator<Item = Range<u64>> {
-        self.runs(records).filter(|(_, state)| *state == STATE_STORED).map(|(records, _)| records)
+        self.ranges_by_state(records)
+            .filter(|(_, state)| *state == STATE_STORED)
+            .map(|(records, _)| records)
     }
 
     /// Sets `state` as the outcome of the pending records within `records`, and returns their
@@ -169,7 +171,9 @@ impl Outcomes {
     /// Counts the resolved records.
     pub(super) fn counts(&self) -> OutcomeCounts {
         let mut counts = OutcomeCounts::default();
-        for (records, state) in self.runs(&self.records()).filter(|it| it.1 != STATE_STORED) {
+        for (records, state) in
+            self.ranges_by_state(&self.records()).filter(|it| it.1 != STATE_STORED)
+        {
             let state = if state == REJECTED_PLACEHOLDER { STATE_DROPPED } else { state };
             counts.count(state, records.end - records.start);
         }
@@ -180,7 +184,7 @@ impl Outcomes {
     /// from a send state are left out, because it saves only how many records were rejected, not
     /// which.
     pub(super) fn dropped(&self) -> impl Iterator<Item = (Range<u64>, DropReason)> {
-        self.runs(&self.records()).filter_map(|(records, state)| {
+        self.ranges_by_state(&self.records()).filter_map(|(records, state)| {
             let number = state.checked_sub(STATE_DROPPED)?;
             let reason = DropReason::ALL.get(usize::from(number))?;
             Some((records, *reason))
@@ -193,13 +197,16 @@ impl Outcomes {
     }
 
     /// Splits `records` into ranges of consecutive records with the same state.
-    fn runs(&self, records: &Range<u64>) -> impl Iterator<Item = (Range<u64>, u8)> + use<'_> {
+    fn ranges_by_state(
+        &self,
+        records: &Range<u64>,
+    ) -> impl Iterator<Item = (Range<u64>, u8)> + use<'_> {
         let indices = self.indices(records);
         let mut next = self.first_record + indices.start as u64;
-        self.states[indices].chunk_by(|one, other| one == other).map(move |run| {
+        self.states[indices].chunk_by(|one, other| one == other).map(move |alike| {
             let start = next;
-            next += run.len() as u64;
-            (start..next, run[0])
+            next += alike.len() as u64;
+            (start..next, alike[0])
         })
     }
 }

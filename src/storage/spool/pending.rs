@@ -11,7 +11,7 @@ use crate::storage::spool::contents::Scan;
 use crate::storage::spool::disk::is_transient_error;
 use crate::storage::spool::format::STATE_STORED;
 use crate::storage::spool::frame::Frame;
-use crate::storage::spool::index::{Entry, Index, QueueInfo, QueueKey, Queueing, Run};
+use crate::storage::spool::index::{Bucket, Entry, Index, QueueInfo, QueueKey, Queueing};
 use crate::storage::spool::log::{SegmentLog, Unavailable};
 use crate::storage::spool::outcome_cache::{OutcomeCache, read_outcomes};
 use crate::storage::spool::outcomes::Outcomes;
@@ -93,7 +93,7 @@ impl PendingBatches {
             match self.index.find(key, record) {
                 Ok(None) => return Ok(None),
                 Ok(Some(entry)) => break *entry,
-                Err(run) => self.load_run(log, key, &run)?,
+                Err(bucket) => self.load_bucket(log, key, &bucket)?,
             }
         };
 
@@ -151,24 +151,25 @@ impl PendingBatches {
         vec![entry.records()]
     }
 
-    /// Rebuilds the index entries of `run`, a series of consecutive batches of the queue `key`, by
-    /// reading their segment again. The entries had been evicted to save memory. Batches that can
-    /// no longer be found count as damaged.
-    fn load_run(
+    /// Rebuilds the index entries of `bucket`, a series of consecutive batches of the queue `key`,
+    /// by reading their segment again. The entries had been evicted to save memory. Batches that
+    /// can no longer be found count as damaged.
+    fn load_bucket(
         &mut self,
         log: &mut SegmentLog,
         key: &QueueKey,
-        run: &Run,
+        bucket: &Bucket,
     ) -> Result<(), Unavailable> {
-        let at = log.locate(run.first.segment);
-        let extent = run.first.extent().start..run.last.extent().end;
-        // Checksums are verified, so that a corrupt header is not mistaken for a frame of the run.
+        let at = log.locate(bucket.first.segment);
+        let extent = bucket.first.extent().start..bucket.last.extent().end;
+        // Checksums are verified, so that a corrupt header is not mistaken for a frame of the
+        // bucket.
         let scan = log.rescan(at, &extent, Trust::Nothing)?;
 
         let mut entries = Vec::new();
         let mut gaps = Vec::new();
-        let mut missing = run.totals;
-        let mut rest = run.first.first_record..run.last.records().end;
+        let mut missing = bucket.totals;
+        let mut rest = bucket.first.first_record..bucket.last.records().end;
         let has_partial = log.tracked[at].partial.records() > 0;
         for frame in scan.iter().flat_map(Scan::frames) {
             let records = frame.records();
@@ -180,9 +181,9 @@ impl PendingBatches {
 
             let is_partial =
                 (has_partial && frame.has_table()) || self.outcomes.contains(records.start);
-            let entry = Entry::of(&frame, run.first.segment, is_partial);
+            let entry = Entry::of(&frame, bucket.first.segment, is_partial);
             let is_pending_in_queue =
-                self.queueing.key_of(&frame) == *key && !run.resolved.contains(&records.start);
+                self.queueing.key_of(&frame) == *key && !bucket.resolved.contains(&records.start);
             if is_pending_in_queue && missing.covers(&entry.totals()) {
                 missing.subtract(&entry.totals());
                 entries.push(entry);
@@ -196,7 +197,7 @@ impl PendingBatches {
             log.tracked[at].remove(&missing);
         }
 
-        self.index.load(key, run, entries);
+        self.index.load(key, bucket, entries);
         Ok(())
     }
 

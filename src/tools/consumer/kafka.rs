@@ -100,7 +100,7 @@ impl Source for Kafka<'_> {
     ) -> Result<(), SourceError> {
         list(&mut self.watermarks, &self.watermark_topics, from_ms)?;
 
-        // An unreadable statement can only make its run silent.
+        // An unreadable marker can only make its run silent.
         let mut scratch = Vec::new();
         while let Some(turn) = self.watermarks.read()? {
             for piece in &turn.pieces {

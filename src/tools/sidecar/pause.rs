@@ -35,7 +35,7 @@ impl Pause {
         Duration::from_nanos(now.abs_diff(self.until)) >= WATERMARK_INTERVAL
     }
 
-    /// Returns the statement of a pause that goes on, which covers the time until the next one.
+    /// Returns the marker of a pause that goes on, which covers the time until the next one.
     pub(crate) fn ongoing(self) -> Self {
         let lead = WATERMARK_INTERVAL + LAG_MAX;
         Self { until: self.until.saturating_add(lead.as_nanos() as u64), ..self }

@@ -176,9 +176,9 @@ fn without_watermarks_a_run_is_complete_only_up_to_its_last_record() {
     check_period(&sixty_records(), [50, 70], "complete", &counts);
 }
 
-/// Returns the result for a period, given the `statements` in the topic of watermarks.
-fn with_watermarks(cluster: &Cluster, statements: Vec<Batch>, [since, until]: [u64; 2]) -> Value {
-    cluster.add_partition("marks", statements);
+/// Returns the result for a period, given the `markers` in the topic of watermarks.
+fn with_watermarks(cluster: &Cluster, markers: Vec<Batch>, [since, until]: [u64; 2]) -> Value {
+    cluster.add_partition("marks", markers);
     let arguments = ["--json", "--name", "shop", "--since", &time(since), "--until", &time(until)];
     let output = cluster.run("verify", "logs?watermarks.topic=marks", &arguments);
     serde_json::from_str(&output.stdout).unwrap_or_else(|_| panic!("{output:?}"))

@@ -279,8 +279,9 @@ fn an_interrupted_copy_is_continued_and_keeps_the_modification_time() {
         site.add(name, &text, NOW);
         let names = Names::new(&site.log, &rotation);
         let waiting = names.waiting().unwrap();
-        // Each run is cancelled after two reads, so it completes only if it continues the last one.
-        let runs = (0..20).position(|_| {
+        // Each attempt is cancelled after two reads, so it completes only if it continues the last
+        // one.
+        let attempts = (0..20).position(|_| {
             let checks = std::cell::Cell::new(0);
             let is_cancelled = || checks.replace(checks.get() + 1) >= 2;
             let copier = Copier::lock(&site.log, None, &names, &is_cancelled).unwrap();
@@ -289,7 +290,7 @@ fn an_interrupted_copy_is_continued_and_keeps_the_modification_time() {
                 None => copier.compress(&names.list(unix_ms(NOW)).unwrap()[0]).is_ok(),
             }
         });
-        assert!(runs > Some(1), "{runs:?}");
+        assert!(attempts > Some(1), "{attempts:?}");
         assert!(tree(site.dir.path()) == [format!("{result}={text}")]);
         let modified = site.dir.path().join(result).metadata().unwrap().mtime();
         assert_eq!(modified.cast_unsigned() * 1000, unix_ms(NOW));

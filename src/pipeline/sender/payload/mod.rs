@@ -158,11 +158,11 @@ impl UnpackedFrame {
             && self.borrowed.as_ref().is_none_or(Frame::is_still_intact)
     }
 
-    /// Makes the frame count towards `window` until it is freed. `run_bytes` is the memory with
+    /// Makes the frame count towards `window` until it is freed. `range_bytes` is the memory with
     /// which the partitions track its records.
-    pub(super) fn into_window(self, window: &mut Window, run_bytes: usize) -> Arc<Self> {
+    pub(super) fn into_window(self, window: &mut Window, range_bytes: usize) -> Arc<Self> {
         let mut footprint = self.footprint();
-        footprint.heap_bytes += run_bytes;
+        footprint.heap_bytes += range_bytes;
         Arc::new(Self { charge: Some(window.charge(footprint)), ..self })
     }
 

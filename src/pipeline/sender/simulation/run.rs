@@ -26,7 +26,7 @@ const SHRINK_ROUNDS_MAX: usize = 100_000;
 pub(super) struct Report {
     pub result: Result<(), Violation>,
     pub exceptions: BTreeMap<Exception, usize>,
-    /// The history of the run. Empty unless tracing was enabled.
+    /// The history of the simulation. Empty unless tracing was enabled.
     pub trace: String,
     /// The size on the wire of the batches that the brokers have read.
     pub received_bytes: usize,
@@ -34,13 +34,13 @@ pub(super) struct Report {
     pub stored_bytes_max: u64,
     /// How many connections were closed because a request was too large.
     pub oversized_requests: usize,
-    /// The number of event loop iterations, as a measure of the work that the run took.
+    /// The number of event loop iterations, as a measure of the work that the simulation took.
     rounds: usize,
 }
 
 pub(super) fn play(scenario: &Scenario, is_traced: bool) -> Report {
     let network = Arc::new(Mutex::new(Network::new(scenario, Trace::new(is_traced))));
-    let mut run = Run {
+    let mut simulation = Simulation {
         scenario,
         network: network.clone(),
         client: None,
@@ -54,7 +54,7 @@ pub(super) fn play(scenario: &Scenario, is_traced: bool) -> Report {
         rng: Rng::with_seed(scenario.seed.rotate_left(32)),
         dir: tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir()).unwrap(),
     };
-    let result = catch_unwind(AssertUnwindSafe(|| run.play())).unwrap_or_else(|panic| {
+    let result = catch_unwind(AssertUnwindSafe(|| simulation.play())).unwrap_or_else(|panic| {
         let message = panic.downcast_ref::<String>().map(String::as_str);
         let message = message.or(panic.downcast_ref::<&str>().copied());
         violation(Kind::Panic, message.unwrap_or_default().to_owned())
@@ -67,16 +67,16 @@ pub(super) fn play(scenario: &Scenario, is_traced: bool) -> Report {
     drop(network);
     Report {
         result,
-        exceptions: std::mem::take(&mut run.checker.exceptions),
+        exceptions: std::mem::take(&mut simulation.checker.exceptions),
         trace,
         received_bytes,
-        stored_bytes_max: run.stored_bytes_max,
+        stored_bytes_max: simulation.stored_bytes_max,
         oversized_requests,
-        rounds: run.rounds,
+        rounds: simulation.rounds,
     }
 }
 
-struct Run<'a> {
+struct Simulation<'a> {
     scenario: &'a Scenario,
     network: Arc<Mutex<Network>>,
     client: Option<Client<Network>>,
@@ -89,7 +89,7 @@ struct Run<'a> {
     dir: tempfile::TempDir,
 }
 
-impl Run<'_> {
+impl Simulation<'_> {
     fn play(&mut self) -> Result<(), Violation> {
         let last_step_ms = self.scenario.steps.last().map_or(0, |step| step.at_ms);
         self.run_until(last_step_ms + 1_000, |_| false)?;
@@ -97,7 +97,9 @@ impl Run<'_> {
         self.start();
         self.check_isolation()?;
 
-        if !self.run_while_progressing(|run| run.is_drained() || run.overdue(1).is_empty())? {
+        if !self.run_while_progressing(|simulation| {
+            simulation.is_drained() || simulation.overdue(1).is_empty()
+        })? {
             let ids = Trace::ranges(self.overdue(20));
             return violation(Kind::Stalled, format!("nothing blocks records {ids}"));
         }
@@ -126,7 +128,7 @@ impl Run<'_> {
     fn check_isolation(&mut self) -> Result<(), Violation> {
         let Some(lag_ms_max) = self.scenario.setup.lag_ms_max else { return Ok(()) };
         let deadline = self.network.lock().now + lag_ms_max;
-        if self.run_until(deadline, |run| run.overdue(1).is_empty())? {
+        if self.run_until(deadline, |simulation| simulation.overdue(1).is_empty())? {
             return Ok(());
         }
         let ids = Trace::ranges(self.overdue(20));
@@ -138,13 +140,17 @@ impl Run<'_> {
         &mut self,
         is_done: impl Fn(&Self) -> bool,
     ) -> Result<bool, Violation> {
-        let progress = |run: &Self| (run.counts(), run.network.lock().cluster.appended.len());
+        let progress = |simulation: &Self| {
+            (simulation.counts(), simulation.network.lock().cluster.appended.len())
+        };
         while !is_done(self) {
             let before = progress(self);
             let network = self.network.lock();
             let deadline = network.now.max(network.faults_end_at) + STALL_TIMEOUT_MS;
             drop(network);
-            if !self.run_until(deadline, |run| is_done(run) || progress(run) != before)? {
+            if !self.run_until(deadline, |simulation| {
+                is_done(simulation) || progress(simulation) != before
+            })? {
                 return Ok(false);
             }
         }

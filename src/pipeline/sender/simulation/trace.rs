@@ -1,4 +1,4 @@
-//! The history of a run, recorded only when a failure is replayed.
+//! The history of a simulation, recorded only when a failure is replayed.
 
 use std::fmt;
 
@@ -36,9 +36,9 @@ impl Trace {
     /// Formats IDs such as `1-3,7`.
     pub(super) fn ranges(ids: impl IntoIterator<Item = usize>) -> String {
         let ids: Vec<usize> = ids.into_iter().collect();
-        let ranges = ids.chunk_by(|id, next| id + 1 == *next).map(|run| match run {
+        let ranges = ids.chunk_by(|id, next| id + 1 == *next).map(|range| match range {
             [first, .., last] => format!("{first}-{last}"),
-            _ => run[0].to_string(),
+            _ => range[0].to_string(),
         });
         ranges.collect::<Vec<_>>().join(",")
     }

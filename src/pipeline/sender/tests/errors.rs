@@ -246,7 +246,7 @@ fn an_invalid_record_costs_a_large_otlp_request_only_its_neighbours() {
 
 #[cfg(feature = "http")]
 #[test]
-fn good_records_overtake_a_long_run_of_bad_ones() {
+fn good_records_overtake_a_long_streak_of_bad_ones() {
     for batch_records in [1, 400] {
         let mut harness = Harness::with_fast_link("http", "");
         let kinds = [[POISON; 200], ["good"; 200]].concat();

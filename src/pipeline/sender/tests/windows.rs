@@ -49,7 +49,7 @@ fn an_outage_may_end_after_any_request() {
 }
 
 #[test]
-fn a_run_of_rejected_records_makes_no_valid_one_late() {
+fn a_streak_of_rejected_records_makes_no_valid_one_late() {
     for scheme in ["otlp", "http"] {
         for bad_minutes in [1, 30, 240] {
             let mut harness = Harness::with_fast_link(scheme, "");

@@ -1,8 +1,8 @@
 //! Simulates a crash and a power loss at every write, and halfway through it. The recovered state
 //! is checked against the calls that had returned by then.
 //!
-//! The disk takes a snapshot at every write, so one run yields every crash state. Each state is
-//! recovered, and the recovery is in turn crashed at each of its own writes.
+//! The disk takes a snapshot at every write, so one simulation yields every crash state. Each state
+//! is recovered, and the recovery is in turn crashed at each of its own writes.
 
 use super::disk::{Image, MemoryDisk};
 use super::*;
@@ -36,7 +36,7 @@ struct Entry {
     ended: Option<(Span, Resolution)>,
 }
 
-struct Run {
+struct Simulation {
     disk: MemoryDisk,
     options: Options,
     entries: Vec<Entry>,
@@ -66,7 +66,7 @@ fn options_with(sync: Sync) -> Options {
     Options { store: Some(StoreKind::File), sync, ..options(8) }
 }
 
-impl Run {
+impl Simulation {
     fn spanned<T>(&self, call: impl FnOnce() -> T) -> (Span, T) {
         let before = self.disk.writes();
         let result = call();
@@ -289,41 +289,42 @@ fn check_send_state(writes: usize, entry: &Entry, send_state: Option<SendState>)
 
 /// Simulates consecutive processes, each of which commits the number of groups given in `lives`.
 /// The last process removes the spool.
-fn run(sync: Sync, lives: [usize; 3]) -> Run {
+fn simulate(sync: Sync, lives: [usize; 3]) -> Simulation {
     let (disk, options) = (MemoryDisk::of(Image::default()), options_with(sync));
     let spool = create_on(Arc::new(disk.clone()), &directory(), INSTANCE, &options).unwrap();
     let (entries, released, open) = (Vec::new(), Vec::new(), VecDeque::new());
-    let mut run = Run { disk, options, entries, groups: 0, released, open, compactions: 0 };
-    run.live(spool, lives[0]);
+    let mut simulation =
+        Simulation { disk, options, entries, groups: 0, released, open, compactions: 0 };
+    simulation.live(spool, lives[0]);
     for groups in &lives[1..] {
-        let adopter = run.recover();
-        run.live(adopter, *groups);
+        let adopter = simulation.recover();
+        simulation.live(adopter, *groups);
     }
-    let last = run.recover();
-    run.finish(last);
-    assert_eq!(run.groups, lives.iter().sum::<usize>() as u64, "the spool was full");
-    assert!(run.compactions >= 2);
-    run
+    let last = simulation.recover();
+    simulation.finish(last);
+    assert_eq!(simulation.groups, lives.iter().sum::<usize>() as u64, "the spool was full");
+    assert!(simulation.compactions >= 2);
+    simulation
 }
 
 #[test]
 fn a_crash_at_every_write_loses_nothing_and_repeats_nothing() {
-    let run = run(Sync::None, [20, 10, 10]);
-    for (writes, image) in run.disk.images().iter().enumerate() {
-        for (write, image) in run.judge(writes, image).iter().enumerate().skip(1) {
+    let simulation = simulate(Sync::None, [20, 10, 10]);
+    for (writes, image) in simulation.disk.images().iter().enumerate() {
+        for (write, image) in simulation.judge(writes, image).iter().enumerate().skip(1) {
             println!("crash after write {writes}, then in the recovery after write {write}");
-            run.judge(writes, image);
+            simulation.judge(writes, image);
         }
     }
 }
 
 #[test]
 fn a_power_cut_at_every_write_loses_nothing_that_was_synced() {
-    let run = run(Sync::Batch, [10, 5, 0]);
-    for (writes, image) in run.disk.images().iter().enumerate() {
+    let simulation = simulate(Sync::Batch, [10, 5, 0]);
+    for (writes, image) in simulation.disk.images().iter().enumerate() {
         for (way, image) in image.after_power_cuts().enumerate() {
             println!("power cut after write {writes}, in way {way}");
-            run.judge_power_cut(writes, image);
+            simulation.judge_power_cut(writes, image);
         }
     }
 }

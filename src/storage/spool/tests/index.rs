@@ -56,7 +56,7 @@ fn a_long_backlog_is_found_and_resolved_in_any_order() {
 }
 
 #[test]
-fn damage_in_an_unloaded_run_loses_one_frame_and_requeues_no_resolved_frame() {
+fn damage_in_an_unloaded_bucket_loses_one_frame_and_requeues_no_resolved_frame() {
     let dir = private_dir().unwrap();
     let options = long_options(StoreKind::Mapped);
     let (mut writer, mut reader) = create(dir.path(), INSTANCE, &options).unwrap();
@@ -68,7 +68,7 @@ fn damage_in_an_unloaded_run_loses_one_frame_and_requeues_no_resolved_frame() {
     let key = queue("app-logs");
     let entries = [3, 5].map(|record| reader.find(&key, record).unwrap().unwrap());
     reader.resolve_records(&key, 3..4, Resolution::Delivered);
-    // Loading the other runs unloads the first one.
+    // Loading the other buckets unloads the first one.
     (0..FRAMES).for_each(|record| _ = reader.find(&key, record));
     edit(&dir.path().join(segment::segment_name(1)), |bytes| {
         bytes[entries[0].extent().start + format::FRAME_STATE] ^= 2;

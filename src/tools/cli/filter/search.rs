@@ -14,7 +14,7 @@ use crate::record::value::{Fields, FieldsBuf, Value};
 use crate::tools::cli::filter::grep_syntax;
 use crate::tools::cli::filter::needle::Needle;
 
-/// The longest run of letters and digits in a time, as in `30T12`.
+/// The longest sequence of letters and digits in a time, as in `30T12`.
 const TIME_WORD_BYTES_MAX: usize = 5;
 
 /// A compiled expression, and the buffers of one thread.

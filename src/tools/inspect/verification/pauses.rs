@@ -15,7 +15,7 @@ pub(crate) struct Pause {
     pub host: String,
 }
 
-/// The merged statements of each pause, which may have been withdrawn.
+/// The merged markers of each pause, which may have been withdrawn.
 #[derive(Default)]
 pub(super) struct Pauses(HashMap<InstanceId, End>);
 

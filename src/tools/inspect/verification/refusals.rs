@@ -79,8 +79,8 @@ impl Refusals {
             };
 
             let start = before.max(self.baseline_of(reason, period).unwrap_or(0));
-            let by_statements = highest(stated.within(period)).max(after).saturating_sub(start);
-            let count = by_statements.max(highest(reported.within(period)).saturating_sub(before));
+            let by_markers = highest(stated.within(period)).max(after).saturating_sub(start);
+            let count = by_markers.max(highest(reported.within(period)).saturating_sub(before));
             if count > 0 {
                 counts.push((reason.clone(), count));
             }

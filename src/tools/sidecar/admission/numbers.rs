@@ -11,11 +11,11 @@ use crate::primitives::ids::StreamId;
 /// The maximum number of position ranges whose record numbers are remembered. The oldest are
 /// evicted first. An HTTP request whose range was evicted fails, because its delivery cannot be
 /// checked.
-const RUNS_MAX: usize = 1 << 16;
+const INTERVALS_MAX: usize = 1 << 16;
 
 /// Consecutive positions in the input queue, whose records have consecutive values from `first` on.
 /// The values are indices in a slice until it is committed, and record numbers after that.
-struct Run {
+struct Interval {
     positions: Range<u64>,
     first: u64,
 }
@@ -23,7 +23,7 @@ struct Run {
 /// A slice that is sealed but not yet committed.
 struct Sealed {
     /// Maps positions in the input queue to record indices in the slice.
-    runs: Vec<Run>,
+    intervals: Vec<Interval>,
     /// The stream of each record.
     streams: Vec<StreamId>,
 }
@@ -33,11 +33,11 @@ pub(crate) struct RecordNumbers {
     is_enabled: bool,
     /// Maps positions in the input queue to record indices in the slice that the batcher is
     /// filling.
-    open: Vec<Run>,
+    open: Vec<Interval>,
     /// Oldest first.
     sealed: VecDeque<Sealed>,
     /// Maps the input queue positions of committed records to their record numbers, oldest first.
-    committed: VecDeque<Run>,
+    committed: VecDeque<Interval>,
 }
 
 impl RecordNumbers {
@@ -51,20 +51,20 @@ impl RecordNumbers {
     /// current slice, starting at record `index` of the slice.
     pub(super) fn drain(&mut self, positions: Range<u64>, index: u32) {
         if self.is_enabled {
-            self.open.push(Run { positions, first: index.into() });
+            self.open.push(Interval { positions, first: index.into() });
         }
     }
 
     pub(super) fn seal(&mut self, streams: impl Iterator<Item = StreamId>) {
         let streams = if self.open.is_empty() { Vec::new() } else { streams.collect() };
-        self.sealed.push_back(Sealed { runs: std::mem::take(&mut self.open), streams });
+        self.sealed.push_back(Sealed { intervals: std::mem::take(&mut self.open), streams });
     }
 
     /// Stores the record numbers that the records of the oldest sealed slice were given. `batches`
     /// yields the stream and the record numbers of each batch that was made from the slice.
     pub(super) fn commit(&mut self, batches: impl Iterator<Item = (StreamId, Range<u64>)>) {
-        let Some(Sealed { runs, streams }) = self.sealed.pop_front() else { return };
-        if runs.is_empty() {
+        let Some(Sealed { intervals, streams }) = self.sealed.pop_front() else { return };
+        if intervals.is_empty() {
             return;
         }
 
@@ -76,8 +76,10 @@ impl RecordNumbers {
         let numbers: Vec<_> =
             streams.iter().map_while(|stream| unused.get_mut(stream)?.pop_front()).collect();
 
-        for run in runs {
-            for (position, number) in run.positions.zip(numbers.iter().skip(run.first as usize)) {
+        for interval in intervals {
+            for (position, number) in
+                interval.positions.zip(numbers.iter().skip(interval.first as usize))
+            {
                 match self.committed.back_mut() {
                     Some(last)
                         if last.positions.end == position && last.at(position) == *number =>
@@ -86,24 +88,25 @@ impl RecordNumbers {
                     }
                     _ => self
                         .committed
-                        .push_back(Run { positions: position..position + 1, first: *number }),
+                        .push_back(Interval { positions: position..position + 1, first: *number }),
                 }
             }
         }
 
-        self.committed.drain(..self.committed.len().saturating_sub(RUNS_MAX));
+        self.committed.drain(..self.committed.len().saturating_sub(INTERVALS_MAX));
     }
 
     /// Returns the record number of the record at `position` in the input queue. Returns `None` if
     /// the record is not committed yet, or is too old to be remembered.
     pub(crate) fn get(&self, position: u64) -> Option<u64> {
-        let index = self.committed.partition_point(|run| run.positions.end <= position);
-        let run = self.committed.get(index).filter(|run| run.positions.contains(&position))?;
-        Some(run.at(position))
+        let index = self.committed.partition_point(|interval| interval.positions.end <= position);
+        let interval =
+            self.committed.get(index).filter(|interval| interval.positions.contains(&position))?;
+        Some(interval.at(position))
     }
 }
 
-impl Run {
+impl Interval {
     fn at(&self, position: u64) -> u64 {
         self.first + (position - self.positions.start)
     }

@@ -94,10 +94,10 @@ fn digits(text: &str) -> usize {
 /// logrotate, a higher one is older.
 pub(crate) fn age_key(name: &str, original: &str, modified: u64) -> impl Ord + use<> {
     let shared = name.bytes().zip(original.bytes()).take_while(|(a, b)| a == b).count();
-    let runs = name.get(shared..).unwrap_or(name).split(|c: char| !c.is_ascii_digit());
-    let mut runs = runs.filter(|run| !run.is_empty()).peekable();
-    let is_dated = runs.peek().is_some_and(|run| run.len() >= 4 && run.starts_with("20"));
-    let numbers: Vec<u64> = runs.filter_map(|run| run.parse().ok()).collect();
+    let groups = name.get(shared..).unwrap_or(name).split(|c: char| !c.is_ascii_digit());
+    let mut groups = groups.filter(|group| !group.is_empty()).peekable();
+    let is_dated = groups.peek().is_some_and(|group| group.len() >= 4 && group.starts_with("20"));
+    let numbers: Vec<u64> = groups.filter_map(|group| group.parse().ok()).collect();
     let (date, counters) = if is_dated { (numbers, Vec::new()) } else { (Vec::new(), numbers) };
     (date, modified, Reverse(counters))
 }

@@ -35,8 +35,8 @@ mod cluster;
 mod obstacle;
 mod partition;
 mod partitions;
+mod range_queue;
 mod refill;
-mod run_queue;
 mod topic;
 
 use std::collections::BTreeMap;
@@ -1104,20 +1104,20 @@ fn form_keyed(
     let mut records = 0;
     let mut count = 0;
     let mut previous_end: Option<Position> = None;
-    let runs = topic.partition(index).queued.take_while(|next| {
+    let taken = topic.partition(index).queued.take_while(|next| {
         bytes += next.bytes;
         records += next.records.end - next.records.start;
         count += 1;
         let has_room = bytes <= bytes_max && records <= records_max && count <= RANGES_MAX;
         let previous = previous_end.replace((next.spool, next.records.end));
-        // The first run is taken whatever its size.
+        // The first range is taken whatever its size.
         let Some((spool, end)) = previous else { return true };
         has_room && next.spool == spool && next.records.start >= end
     });
 
-    let spool = runs[0].spool;
-    let ranges = runs.iter().map(|run| run.records.clone()).collect();
-    let unpacked: UnpackedFrames = runs.into_iter().map(|run| run.frame).collect();
+    let spool = taken[0].spool;
+    let ranges = taken.iter().map(|range| range.records.clone()).collect();
+    let unpacked: UnpackedFrames = taken.into_iter().map(|range| range.frame).collect();
     let selection = Selection { spool, queue, ranges };
     let first_ms = unpacked[0].as_ref().map_or(i64::MAX, |it| it.unpacked.header().base_timestamp);
     let batch = new_batch(cx, topic, selection, first_ms);

@@ -35,7 +35,7 @@ use crate::pipeline::sender::backlog::selection::{OWN, Position, Selection};
 use crate::pipeline::sender::context::SenderContext;
 use crate::pipeline::sender::routers::batch::{Encoding, PendingBatch, SendAttempt};
 use crate::pipeline::sender::routers::partitioned::obstacle::Obstacle;
-use crate::pipeline::sender::routers::partitioned::run_queue::{KeyedRun, RunQueue};
+use crate::pipeline::sender::routers::partitioned::range_queue::{KeyedRange, RangeQueue};
 use crate::pipeline::sender::routers::producer::{Idempotence, Sequence};
 use crate::primitives::ids::{EndpointId, LaneId, Moment};
 use crate::storage::spool::send_log::{EntryId, Evidence, SavedBatch};
@@ -217,7 +217,7 @@ pub(super) struct Partition {
     batches: VecDeque<PartitionBatch>,
     /// Records whose keys map to this partition, and that are not in a batch yet. They are sent
     /// after `batches`.
-    pub(super) queued: RunQueue,
+    pub(super) queued: RangeQueue,
     /// Whether the partition takes more keyed records from the spool into memory. It does not while
     /// it is retrying a batch, while its leader is unreachable or slow, or while writes are denied.
     pub(super) is_accepting: bool,
@@ -859,7 +859,7 @@ impl Partition {
     /// Discards the buffered keyed records that are not in a batch yet, to free their memory. They
     /// stay in the spool, and are read again when the partition can take them.
     pub(super) fn requeue_buffered(&mut self, backlog: &mut Backlog, keyed: &QueueKey) {
-        for KeyedRun { spool, records, .. } in self.queued.take_while(|_| true) {
+        for KeyedRange { spool, records, .. } in self.queued.take_while(|_| true) {
             let selection = Selection { spool, queue: keyed.clone(), ranges: vec![records] };
             self.leave_behind(backlog, &selection);
         }

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use crate::pipeline::sender::context::SenderContext;
 use crate::pipeline::sender::payload::window::Window;
-use crate::pipeline::sender::routers::partitioned::run_queue::RunQueue;
+use crate::pipeline::sender::routers::partitioned::range_queue::RangeQueue;
 use crate::primitives::ids::Moment;
 
 /// The longest wait. It covers the acknowledgements of one window, and the encoding of the next.
@@ -52,7 +52,7 @@ impl Refill {
 /// Whether a partition has a large batch, or its share of most of a window.
 ///
 /// The window's current use would not tell, because it falls when other partitions send.
-pub(super) fn is_enough(cx: &SenderContext, queued: &RunQueue) -> bool {
+pub(super) fn is_enough(cx: &SenderContext, queued: &RangeQueue) -> bool {
     let window = &cx.payloads.window;
     let oldest = queued.oldest_frame().and_then(|frame| frame.charge.as_ref());
     let Some(oldest) = oldest else { return true };

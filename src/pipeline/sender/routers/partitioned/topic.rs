@@ -19,7 +19,7 @@ use crate::pipeline::sender::payload::UnpackedFrame;
 use crate::pipeline::sender::routers::partitioned::obstacle::Obstacle;
 use crate::pipeline::sender::routers::partitioned::partition::Partition;
 use crate::pipeline::sender::routers::partitioned::partitions::Partitions;
-use crate::pipeline::sender::routers::partitioned::run_queue::{KeyedRun, RUN_BYTES};
+use crate::pipeline::sender::routers::partitioned::range_queue::{KeyedRange, RANGE_BYTES};
 use crate::pipeline::sender::routers::retry::NO_TIME;
 use crate::pipeline::shared::topic_metadata::{ANY, partition_for, partition_of_key};
 use crate::primitives::ids::Moment;
@@ -345,8 +345,8 @@ impl Topic {
         }
         self.burst_bytes = self.burst_bytes.saturating_add(frame_bytes);
 
-        let runs = match (&unpacked, mark) {
-            (Some(frame), _) => runs_by_key(frame, &selection.ranges, count),
+        let ranges = match (&unpacked, mark) {
+            (Some(frame), _) => ranges_by_key(frame, &selection.ranges, count),
             (None, Some(mark)) if mark != MIXED_KEYS => {
                 let partition = self.place_whole(mark, count, cx.now);
                 if self.partition(partition).queued.len() >= WHOLE_FRAMES_MAX {
@@ -362,9 +362,9 @@ impl Topic {
         };
 
         let unpacked =
-            unpacked.map(|it| it.into_window(&mut cx.payloads.window, runs.len() * RUN_BYTES));
-        let mut taken = selection.with(Vec::with_capacity(runs.len()));
-        for (index, records) in runs {
+            unpacked.map(|it| it.into_window(&mut cx.payloads.window, ranges.len() * RANGE_BYTES));
+        let mut taken = selection.with(Vec::with_capacity(ranges.len()));
+        for (index, records) in ranges {
             let partition = self.partition(index);
             let is_its_turn = match partition.behind {
                 Some(behind) => is_catching_up && behind < end,
@@ -374,7 +374,8 @@ impl Topic {
                 let share = (records.end - records.start) * frame_bytes as u64;
                 let bytes = (share / u64::from(entry.record_count)) as usize;
                 taken.ranges.push(records.clone());
-                partition.queued.push(KeyedRun { spool, records, bytes, frame: unpacked.clone() });
+                let frame = unpacked.clone();
+                partition.queued.push(KeyedRange { spool, records, bytes, frame });
             } else if !is_catching_up {
                 partition.fall_behind((spool, records.start));
             }
@@ -409,12 +410,12 @@ impl Topic {
 
 /// Hashes the key of each record in `ranges` to one of `count` partitions. Returns the ranges of
 /// consecutive records that have the same partition, each with its partition index.
-fn runs_by_key(
+fn ranges_by_key(
     frame: &UnpackedFrame,
     ranges: &[Range<u64>],
     count: NonZeroU32,
 ) -> Vec<(i32, Range<u64>)> {
-    let mut runs: Vec<(i32, Range<u64>)> = Vec::new();
+    let mut assigned: Vec<(i32, Range<u64>)> = Vec::new();
     // Records without a key stay together, in a partition that changes with the frame.
     let frame_key = frame.records.start.to_le_bytes();
 
@@ -424,12 +425,12 @@ fn runs_by_key(
         for (key, record) in frame.unpacked.keys(frame.indices(records)).zip(records.start..) {
             let partition = partition_of_key(key.unwrap_or(&frame_key), count);
             if partition != current && record > start {
-                runs.push((current, start..record));
+                assigned.push((current, start..record));
                 start = record;
             }
             current = partition;
         }
-        runs.push((current, start..records.end));
+        assigned.push((current, start..records.end));
     }
-    runs
+    assigned
 }

@@ -154,7 +154,7 @@ impl Breaker {
     fn reach(&self, is_ordered: bool) -> Reach {
         let failures = self.failures;
         if self.is_unretriable {
-            // Bad records come in runs, and the oldest batch follows the rejected one.
+            // Bad records come in streaks, and the oldest batch follows the rejected one.
             return match failures {
                 _ if failures.is_multiple_of(3) => Reach::Oldest,
                 _ if is_far_sample(failures) => Reach::Next,
@@ -188,7 +188,7 @@ pub(crate) enum Reach {
     Near,
     /// The next record after those.
     Next,
-    /// The next step through a long run of records that the server rejects.
+    /// The next step through a long streak of records that the server rejects.
     Walk,
 }
 
@@ -432,7 +432,7 @@ impl Breakers {
             return;
         }
 
-        // The failures of an outage before it are no evidence of a run of invalid records.
+        // The failures of an outage before it are no evidence of a streak of invalid records.
         let failures = if is_first_refusal { 1 } else { breaker.failures.saturating_add(1) };
         let pause = match kind {
             FailureKind::Suspect

@@ -30,7 +30,7 @@ pub(super) const CANARIES_MAX: usize = 60;
 
 pub(super) struct Report {
     pub result: Result<(), Violation>,
-    /// The history of the run. Empty unless tracing was enabled.
+    /// The history of the simulation. Empty unless tracing was enabled.
     pub trace: String,
     /// The number of valid records that were stored.
     pub stored: usize,
@@ -40,7 +40,7 @@ pub(super) struct Report {
 
 pub(super) fn play(scenario: &Scenario, is_traced: bool) -> Report {
     let network = Arc::new(Mutex::new(Network::new(scenario, Trace::new(is_traced))));
-    let mut run = Run {
+    let mut simulation = Simulation {
         scenario,
         setup: &scenario.setup,
         network: network.clone(),
@@ -50,7 +50,7 @@ pub(super) fn play(scenario: &Scenario, is_traced: bool) -> Report {
         rng: Rng::with_seed(scenario.seed.rotate_left(32)),
         dir: tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir()).unwrap(),
     };
-    let result = run.play(&scenario.steps);
+    let result = simulation.play(&scenario.steps);
     let network = network.lock();
     let streams = network.servers.store.as_ref().map_or(0, |store| store.streams.len());
     Report {
@@ -61,7 +61,7 @@ pub(super) fn play(scenario: &Scenario, is_traced: bool) -> Report {
     }
 }
 
-struct Run<'a> {
+struct Simulation<'a> {
     scenario: &'a Scenario,
     setup: &'a Setup,
     network: Arc<Mutex<Network>>,
@@ -72,7 +72,7 @@ struct Run<'a> {
     dir: tempfile::TempDir,
 }
 
-impl Run<'_> {
+impl Simulation<'_> {
     fn play(&mut self, steps: &[(u64, Action)]) -> Result<(), Violation> {
         for (at_ms, action) in steps {
             self.run_until(*at_ms, |_| false)?;
@@ -80,7 +80,9 @@ impl Run<'_> {
         }
         self.start();
         while self.checker.has_pending() {
-            self.run_until(self.now() + CANARY_INTERVAL_MS, |run| !run.checker.has_pending())?;
+            self.run_until(self.now() + CANARY_INTERVAL_MS, |simulation| {
+                !simulation.checker.has_pending()
+            })?;
         }
 
         self.note("blocks end".to_owned());

@@ -140,7 +140,7 @@ impl Scenario {
             one_way_ms: 1,
             has_failure_store: false,
             store: None,
-            // Retries would only make the run slow.
+            // Retries would only make the simulation slow.
             options: "&backoff.min=10s".to_owned(),
         };
         let topic = usize::from(!is_late);

@@ -14,7 +14,7 @@ use crate::sys::sync::mutex::Mutex;
 
 const KEYS: u8 = 12;
 
-struct Run {
+struct Simulation {
     time: Simulated,
     network: Arc<Mutex<Network>>,
     rings: PathBuf,
@@ -22,7 +22,7 @@ struct Run {
     _dir: tempfile::TempDir,
 }
 
-impl Run {
+impl Simulation {
     fn new() -> Self {
         let dir = tempfile::tempdir().unwrap();
         Self {
@@ -86,32 +86,32 @@ impl Run {
 
 #[test]
 fn more_workers_than_open_spools_die_with_batches_in_flight() {
-    let mut run = Run::new();
-    let slot_dirs = SlotDirs::new(Some(&run.rings), None, "app");
+    let mut simulation = Simulation::new();
+    let slot_dirs = SlotDirs::new(Some(&simulation.rings), None, "app");
     // The workers run in turn, and their slots are locked so that none adopts another.
     let mut locked = Vec::new();
     for key in 0..KEYS {
-        let mut worker = run.start("kafka");
-        run.log(&mut worker, Some(key));
-        run.run_until_appended(&mut worker, u64::from(key) + 1);
-        run.log(&mut worker, Some(key));
+        let mut worker = simulation.start("kafka");
+        simulation.log(&mut worker, Some(key));
+        simulation.run_until_appended(&mut worker, u64::from(key) + 1);
+        simulation.log(&mut worker, Some(key));
         drop(worker);
         locked.extend(slot_dirs.adopt_orphans());
     }
     drop(locked);
-    run.recover_and_check();
+    simulation.recover_and_check();
 }
 
 #[test]
 fn keys_that_were_spooled_for_receivers_go_to_their_partitions() {
-    let mut run = Run::new();
-    let mut former = run.start("receivers");
+    let mut simulation = Simulation::new();
+    let mut former = simulation.start("receivers");
     for _ in 0..5 {
         for key in (0..KEYS).map(Some).chain([None]) {
-            run.log(&mut former, key);
+            simulation.log(&mut former, key);
         }
         former.commit();
     }
     drop(former);
-    run.recover_and_check();
+    simulation.recover_and_check();
 }

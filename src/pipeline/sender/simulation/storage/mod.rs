@@ -48,7 +48,7 @@ struct Destination {
     dropped: u64,
 }
 
-struct Run<'a> {
+struct Simulation<'a> {
     rng: Rng,
     time: Simulated,
     tick: u64,
@@ -59,7 +59,7 @@ struct Run<'a> {
     refused: u64,
 }
 
-impl<'a> Run<'a> {
+impl<'a> Simulation<'a> {
     fn new(seed: u64, dir: &'a Path) -> Self {
         let mut rng = Rng::with_seed(seed);
         let count = 1 + seed / 2 % 2;
@@ -192,9 +192,9 @@ fn crash_loops_stay_within_the_quota_and_report_every_loss() {
     for seed in super::seeds_or(0..SEEDS) {
         let dir = tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir()).unwrap();
         let rings = dir.path().join("rings");
-        let mut run = Run::new(seed, &rings);
-        if let Err(failure) = run.play() {
-            failures.push(format!("seed {seed}, {}: {failure}", run.policy));
+        let mut simulation = Simulation::new(seed, &rings);
+        if let Err(failure) = simulation.play() {
+            failures.push(format!("seed {seed}, {}: {failure}", simulation.policy));
         }
     }
     assert!(failures.is_empty(), "{}\nreplay one with SIMULATION_SEEDS=N", failures.join("\n"));
@@ -204,16 +204,16 @@ fn crash_loops_stay_within_the_quota_and_report_every_loss() {
 fn a_crash_loop_beside_a_running_process_stays_within_twice_the_quota() {
     let dir = tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir()).unwrap();
     let rings = dir.path().join("rings");
-    let mut run = Run::new(0, &rings);
+    let mut simulation = Simulation::new(0, &rings);
     let _running = SlotDirs::new(Some(&rings), None, "app").create().unwrap();
     // The oldest orphans are small, and each of the others has a third of the quota.
     let short_runs = std::iter::repeat_n(1, 48);
     for ticks in short_runs.chain(std::iter::repeat_n(LOGGING_TICKS / 12, 22)) {
-        let mut process = run.start();
+        let mut process = simulation.start();
         for _ in 0..ticks {
-            run.log(&mut process);
+            simulation.log(&mut process);
         }
-        run.kill(process);
-        assert_eq!(run.check_quota(2 * QUOTA_BYTES), Ok(()));
+        simulation.kill(process);
+        assert_eq!(simulation.check_quota(2 * QUOTA_BYTES), Ok(()));
     }
 }

@@ -174,7 +174,7 @@ impl Joiner {
     /// Returns the shortest sequence of records from index `first` on that can be emitted, and the
     /// input offset after it. They must be complete, and no later record may start before that
     /// offset, because it becomes the checkpoint. Returns `None` if there is no such sequence yet.
-    pub(crate) fn run(&self, first: usize) -> Option<(&[Joined], usize)> {
+    pub(crate) fn emittable(&self, first: usize) -> Option<(&[Joined], usize)> {
         let records = &self.records[first..];
         let mut end = 0;
         for (index, record) in records.iter().take_while(|record| !record.is_open).enumerate() {

@@ -321,12 +321,12 @@ impl<'a> Pass<'a> {
         let mut released = 0;
         let mut consumed = 0;
         while !self.emitter.sink.is_full()
-            && let Some((run, end)) = joiner.run(released)
+            && let Some((emittable, end)) = joiner.emittable(released)
         {
-            for record in run {
+            for record in emittable {
                 self.emit_joined(record, joiner.text(record));
             }
-            released += run.len();
+            released += emittable.len();
             consumed = end;
         }
 
@@ -348,7 +348,7 @@ impl<'a> Pass<'a> {
             let is_cut = self.input.boundary == Boundary::BufferFull;
             joiner.records[index].is_open = match self.input.boundary {
                 Boundary::More => true,
-                Boundary::BufferFull => joiner.run(0).is_some(),
+                Boundary::BufferFull => joiner.emittable(0).is_some(),
                 Boundary::EndOfFile { .. } => {
                     let offset = |at: usize| self.input.offset + at as u64;
                     let span = offset(record.span.start)..offset(record.span.end);

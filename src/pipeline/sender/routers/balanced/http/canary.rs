@@ -49,7 +49,7 @@ pub(super) fn choose(
 
     *reach = Reach::Near;
     if let Some(next) = next.filter(|it| it.entry.max_ms <= end_ms) {
-        // What an earlier probe has left of a newer batch is more likely to follow a bad run.
+        // What an earlier probe has left of a newer batch is more likely to follow a bad streak.
         let is_left = |it: &BalancedBatch| {
             it.position() > next.selection.position()
                 && it.batch.attempts == 0

@@ -59,8 +59,8 @@ impl HttpRules {
         self.windows.entry(key.clone()).or_default()
     }
 
-    fn has_bad_run(&self, key: &QueueKey) -> bool {
-        self.windows.get(key).is_some_and(|window| window.walk.has_bad_run)
+    fn has_bad_streak(&self, key: &QueueKey) -> bool {
+        self.windows.get(key).is_some_and(|window| window.walk.has_bad_streak)
     }
 
     /// Keeps much newer batches from overtaking `pending`, which waits in its queue.
@@ -125,7 +125,7 @@ impl HttpRules {
             && match probe.reach {
                 Reach::Oldest | Reach::Near => false,
                 Reach::Next => true,
-                Reach::Walk => probe.is_sample || !self.has_bad_run(&probe.queue),
+                Reach::Walk => probe.is_sample || !self.has_bad_streak(&probe.queue),
             }
     }
 
@@ -163,10 +163,10 @@ impl HttpRules {
     ) -> Answer {
         let walk = &mut self.window(pending.queue()).walk;
         walk.observe(pending, reach, &answer);
-        let has_bad_run = walk.has_bad_run;
+        let has_bad_streak = walk.has_bad_streak;
 
         let Some(body) = body else { return answer };
-        let must_shrink = self.sizing.record_answer(cx, pending, body, &answer, has_bad_run);
+        let must_shrink = self.sizing.record_answer(cx, pending, body, &answer, has_bad_streak);
         if must_shrink { Answer::Regroup(usize::MAX) } else { answer }
     }
 

@@ -61,14 +61,15 @@ impl Sizing {
     /// Learns from the answer to `pending`, which was part of `body`. Returns whether its records
     /// should be sent in smaller requests instead of being judged.
     ///
-    /// `has_bad_run` says that the server is known to refuse the queue's old records at any size.
+    /// `has_bad_streak` says that the server is known to refuse the queue's old records at any
+    /// size.
     pub(super) fn record_answer(
         &mut self,
         cx: &SenderContext,
         pending: &mut BalancedBatch,
         body: &Body,
         answer: &Answer,
-        has_bad_run: bool,
+        has_bad_streak: bool,
     ) -> bool {
         let is_slow = cx.now.since(body.sent_at) >= self.slow_after;
         let Some(outcome) = outcome(answer, pending, is_slow) else { return false };
@@ -82,7 +83,7 @@ impl Sizing {
         match answer {
             Answer::Rejected(Rejected { fault: Fault::Size, .. }) => {}
             Answer::Rejected(Rejected { fault: Fault::Unretriable, .. })
-                if is_large && !has_bad_run =>
+                if is_large && !has_bad_streak =>
             {
                 // Loki keeps the valid records of such a request.
                 pending.is_in_doubt = true;

@@ -1,4 +1,4 @@
-//! Finds the end of a long run of records that the server rejects.
+//! Finds the end of a long streak of records that the server rejects.
 //!
 //! A probe with the newest record would find it at once, but a store with a time window would then
 //! refuse the valid records in between. So probes *walk* forward in steps that are shorter than
@@ -31,7 +31,7 @@ pub(super) struct Walk {
     /// Where the latest step has ended.
     pub(super) mark: Option<Mark>,
     /// Whether the server keeps rejecting old records, and has last accepted a step.
-    pub(super) has_bad_run: bool,
+    pub(super) has_bad_streak: bool,
 }
 
 /// The records that a walk has passed: those up to `position`, and its spool's up to `end_ms`.
@@ -57,7 +57,7 @@ impl Walk {
     pub(super) fn is_due(&self, probe: &Probe) -> bool {
         let follows_oldest = probe.reach == Reach::Next || !probe.is_sample;
         let may_start = follows_oldest && self.rejections >= REJECTIONS_MIN;
-        probe.reach != Reach::Oldest && (self.has_bad_run || may_start)
+        probe.reach != Reach::Oldest && (self.has_bad_streak || may_start)
     }
 
     /// Notes the answer to `pending`, which was a probe if it has a `reach`.
@@ -82,8 +82,8 @@ impl Walk {
 
     /// Notes that the server has accepted `pending`. After a step, the next ones skip nothing.
     pub(super) fn handle_accepted(&mut self, pending: &BalancedBatch, reach: Option<Reach>) {
-        let has_bad_run = reach == Some(Reach::Walk);
+        let has_bad_streak = reach == Some(Reach::Walk);
         let mark = Mark { position: pending.position(), end_ms: i64::MIN };
-        *self = Self { rejections: 0, mark: has_bad_run.then_some(mark), has_bad_run };
+        *self = Self { rejections: 0, mark: has_bad_streak.then_some(mark), has_bad_streak };
     }
 }

@@ -33,7 +33,7 @@ struct CopiedContext {
     context: SharedContext,
 }
 
-/// What the lanes of one drain read from and write to.
+/// What the copiers of one drain read from and write to.
 pub(super) struct Transfer<'a> {
     pub(super) arena: &'a Arena,
     pub(super) slice: &'a mut Slice,
@@ -69,7 +69,7 @@ impl<'a> Transfer<'a> {
 
     /// Returns the slice's copy of the context whose frame is at the offset `at`, and must end by
     /// the offset `end`.
-    // Not inlined: a run of records with one context needs it once.
+    // Not inlined: consecutive records with one context need it once.
     #[inline(never)]
     fn context(&mut self, at: usize, end: usize) -> Result<SharedContext, Damaged> {
         let drain = self.contexts.drain;
@@ -126,8 +126,8 @@ impl<'a> Transfer<'a> {
     }
 }
 
-/// The reader of one ring during one drain.
-pub(super) struct Lane {
+/// Copies the records of one ring during one drain.
+pub(super) struct Copier {
     pub(super) ring: RingId,
     pub(super) position: u64,
     /// The chunk that was read last.
@@ -139,17 +139,17 @@ pub(super) struct Lane {
     /// The offsets in the arena of the payload of `chunk`, and of the frame at `position`.
     payload_at: usize,
     at: usize,
-    /// The head and the time of the record that [`Lane::seek`] has found.
+    /// The head and the time of the record that [`Copier::seek`] has found.
     head: u64,
     ticks: u64,
     /// The kind of the latest frame in `chunk`, and the context that it refers to.
     known_kind: u32,
     known_context: SharedContext,
-    /// The number of consecutive frames of that kind that the current run has copied.
+    /// The number of consecutive frames of that kind that this call of `copy_until` has copied.
     alike: u32,
 }
 
-impl Lane {
+impl Copier {
     pub(super) fn new(ring: RingId, position: u64, chunk: Option<Chunk>, end: u64) -> Self {
         Self {
             ring,
@@ -196,12 +196,12 @@ impl Lane {
         }
     }
 
-    /// Copies the record that [`Lane::seek`] has found. Continues while the next is below the
+    /// Copies the record that [`Copier::seek`] has found. Continues while the next is below the
     /// position `end`, is not later than the ticks `until`, and fits. Returns the ticks of the next
     /// record, if there is one.
     // Not inlined, so that the loop over records does not share its registers with the merge.
     #[inline(never)]
-    pub(super) fn copy_run(
+    pub(super) fn copy_until(
         &mut self,
         transfer: &mut Transfer<'_>,
         until: u64,
@@ -221,8 +221,8 @@ impl Lane {
         }
     }
 
-    /// Continues a run with the frames of the known kind in the next block.
-    // Not inlined, so that the loop in `copy_run` stays small.
+    /// Copies the further frames of the known kind in the next block.
+    // Not inlined, so that the loop in `copy_until` stays small.
     #[inline(never)]
     fn copy_block(&mut self, transfer: &mut Transfer<'_>, until: u64, end: u64) {
         let bytes = self.stop.min(end).saturating_sub(self.position).min(BLOCK_BYTES);
