@@ -27,7 +27,8 @@ pub mod client {
     pub use crate::client::logger::options::RecordOptions;
     pub use crate::client::logger::wait_hook::set_wait_hook;
     pub use crate::client::shared_handle::SharedHandle;
-    pub use crate::config::console::{LentConsole, default_to_stderr, lend_console};
+    pub use crate::config::console::{default_to_stderr, lend_console};
+    pub use crate::config::lent_console::LentConsole;
 
     pub mod level_rules {
         pub use crate::client::logger::level_rules::{

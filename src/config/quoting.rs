@@ -1,12 +1,11 @@
 //! Decides how much of a refused name or value an error may repeat, since it may hold a secret.
 
-use crate::config::error::{excerpt, nearest};
+use crate::config::error::excerpt;
 use crate::config::headers::is_credential;
-use crate::config::table::OPTIONS;
 use crate::config::value::Confidential;
 
 /// What other formats put between a name and its value.
-const SEPARATORS: [char; 5] = ['=', ':', ' ', '\t', '\n'];
+pub(super) const SEPARATORS: [char; 5] = ['=', ':', ' ', '\t', '\n'];
 
 /// Hides a value that may include `user:password@`, or the name and value of a credential.
 pub(crate) fn value(text: &str) -> String {
@@ -20,16 +19,6 @@ pub(super) fn name(text: &str) -> String {
     match text.trim().split_once(SEPARATORS) {
         Some((name, _value)) => format!("{}...", excerpt(name)),
         None => excerpt(text),
-    }
-}
-
-/// Hides a text that should have been `NAME=VALUE`, except for a start that resembles an option's
-/// name. It may be the rest of the previous value.
-pub(crate) fn pair(text: &str) -> String {
-    let start = text.trim().split(SEPARATORS).next().unwrap_or_default();
-    match nearest(start, OPTIONS.iter().map(|spec| spec.name)) {
-        Some(_) => name(text),
-        None => Confidential::HIDDEN.to_owned(),
     }
 }
 

@@ -8,12 +8,13 @@ use crate::config::option::DESTINATION_PREFIX;
 use crate::config::percent::{decode, escape_fields, escape_time_formats};
 use crate::config::table::OPTIONS;
 use crate::config::target::{Target, parse_hosts};
+use crate::config::value::Confidential;
 use crate::config::{endpoint, local, quoting};
 use crate::outputs::SCHEMES;
 use crate::outputs::api::{OTLP_PATH, Paths};
 use crate::outputs::local::LocalTarget;
 use crate::outputs::request::HttpOptions;
-use crate::outputs::session::DATED;
+use crate::outputs::scheme::DATED;
 
 /// A URL, taken apart and percent-decoded.
 #[derive(Debug, PartialEq, Eq)]
@@ -212,7 +213,7 @@ fn parse_query(query: &str) -> Result<Vec<(String, String)>, ConfigError> {
     let mut parameters: Vec<(String, String)> = Vec::new();
     for pair in query.split('&').filter(|pair| !pair.is_empty()) {
         let Some((name, value)) = pair.split_once('=') else {
-            return problem(format!("the parameter `{}` has no value", quoting::pair(pair)));
+            return problem(format!("the parameter `{}` has no value", quote_pair(pair)));
         };
         let name = decode(name)?;
         if parameters.iter().any(|(earlier, _)| *earlier == name) {
@@ -280,6 +281,16 @@ fn split_query(query: &str) -> Result<(String, String), ConfigError> {
         )));
     }
     Ok((options.join("&"), forwarded.join("&")))
+}
+
+/// Hides a text that should have been `NAME=VALUE`, except for a start that resembles an option's
+/// name. It may be the rest of the previous value.
+pub(crate) fn quote_pair(text: &str) -> String {
+    let start = text.trim().split(quoting::SEPARATORS).next().unwrap_or_default();
+    match nearest(start, OPTIONS.iter().map(|spec| spec.name)) {
+        Some(_) => quoting::name(text),
+        None => Confidential::HIDDEN.to_owned(),
+    }
 }
 
 #[cfg(test)]

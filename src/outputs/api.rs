@@ -1,7 +1,7 @@
 //! What an HTTP output tells the configuration, the HTTP client and `doctor` about its API.
 
 #[cfg(feature = "cli")]
-use crate::outputs::http::Reply;
+use crate::outputs::http::status::Reply;
 #[cfg(feature = "cli")]
 use crate::outputs::session::Answer;
 

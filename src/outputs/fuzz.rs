@@ -3,8 +3,9 @@
 use std::time::Duration;
 
 use crate::batch::{Builder, Compressor, Record};
+use crate::outputs::scheme::Scheme;
 use crate::outputs::session::{
-    Acks, Answer, ConnectionInfo, Event, Options, Outgoing, Portion, Scheme, Session,
+    Acks, Answer, ConnectionInfo, Event, Options, Outgoing, Portion, Session,
 };
 use crate::outputs::{elasticsearch, lines, otlp};
 use crate::primitives::ids::{BatchIdentity, InstanceId, Moment};

@@ -7,7 +7,8 @@ use crate::outputs::api::EmptyRequest;
 use crate::outputs::api::{HttpApi, Paths, REQUEST_BYTES_DEFAULT};
 use crate::outputs::decoder::Decoder;
 use crate::outputs::http::{self, Form, Part, Reply, Service};
-use crate::outputs::session::{Answer, Routing, Scheme};
+use crate::outputs::scheme::Scheme;
+use crate::outputs::session::{Answer, Routing};
 use crate::record::json::Encoder;
 
 /// A response body counts as a web page if it has one of these tags within its first

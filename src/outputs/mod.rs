@@ -32,12 +32,13 @@ pub(crate) mod otlp;
 mod records;
 pub(crate) mod request;
 pub(crate) mod sasl;
+pub(crate) mod scheme;
 pub(crate) mod session;
 pub(crate) mod syslog;
 pub(crate) mod transmit;
 pub(crate) mod transport;
 
-pub(crate) use session::Scheme;
+pub(crate) use scheme::Scheme;
 
 /// The schemes of the network outputs.
 pub(crate) static SCHEMES: &[Scheme] = &[

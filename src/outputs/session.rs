@@ -1,12 +1,11 @@
 //! The interface between the sender and a protocol. It passes bytes in and out, without doing I/O.
 //!
-//! An output implements [`Session`], and has a [`Scheme`] in [`SCHEMES`](crate::outputs::SCHEMES).
-//! The sender uses only the types in this module, and knows no protocol by name.
+//! An output implements [`Session`], and has a `Scheme` in [`SCHEMES`](crate::outputs::SCHEMES).
+//! The sender uses only that and the types in this module, and knows no protocol by name.
 //!
 //! After any call that may change a session's state, drain [`Session::poll_transmit`] and
 //! [`Session::poll_event`], then call [`Session::poll_timeout`].
 
-use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -14,7 +13,6 @@ use thiserror::Error;
 use zeroize::Zeroize;
 
 use crate::batch::HEADER_BYTES;
-use crate::outputs::api::HttpApi;
 pub(crate) use crate::outputs::kafka::client::Acks;
 use crate::outputs::options::{BulkOptions, SyslogOptions};
 use crate::outputs::request::{CustomHeader, HttpOptions};
@@ -22,41 +20,6 @@ use crate::outputs::sasl::{Credentials, NONCE_BYTES};
 use crate::outputs::transmit::{Included, Job, Transmit, TransmitBatch};
 use crate::primitives::ids::Moment;
 use crate::record::json::Style;
-
-/// A URL scheme and the properties of its protocol.
-pub struct Scheme {
-    /// The text before `://`, without the optional `+tls`.
-    pub name: &'static str,
-    /// The protocol's name in error messages.
-    pub protocol: &'static str,
-    /// The default ports without and with TLS.
-    pub ports: [u16; 2],
-    /// The rule for choosing a server for a batch: any server, or only its partition's leader.
-    pub routing: Routing,
-    /// Whether batches carry a producer ID and sequence numbers, which let the server detect
-    /// duplicates.
-    pub is_numbered: bool,
-    /// The default of the `acknowledgement.deadline` option.
-    pub acknowledgement_deadline: Duration,
-    /// Whether a connection carries one request at a time, as in HTTP/1.1. Concurrent requests then
-    /// need more connections.
-    pub is_serial: bool,
-    /// Whether records are sent as structured documents with typed values.
-    pub makes_documents: bool,
-    /// The option that a topic ending in `-{date}` ([`DATED`]) is shorthand for, as a name and a
-    /// value. For Elasticsearch, such a topic in the URL sets `elasticsearch.index` to `daily`.
-    /// `None` if the scheme does not support that suffix.
-    pub dated: Option<(&'static str, &'static str)>,
-    /// The server's API, if this is an HTTP output.
-    pub(crate) api: Option<&'static HttpApi>,
-    /// Takes a client's options, and returns the factory that creates a session (the protocol
-    /// state) for each of the client's connections.
-    pub connect: fn(Options) -> Connect,
-}
-
-/// The suffix of a URL's topic, as in `logs-{date}`, that selects one index per day. The date comes
-/// from each record's timestamp.
-pub(crate) const DATED: &str = "-{date}";
 
 /// Creates the session of a newly established connection.
 pub(crate) type Connect =
@@ -645,34 +608,3 @@ pub struct Leader {
     /// The leader's address, if the response includes it.
     pub broker: Option<Broker>,
 }
-
-impl Scheme {
-    /// Returns the default port.
-    pub fn port(&self, tls: bool) -> u16 {
-        self.ports[usize::from(tls)]
-    }
-
-    /// Returns whether the output follows OpenTelemetry's conventions.
-    pub(crate) fn is_open_telemetry(&self) -> bool {
-        self.api.is_some_and(|api| api.is_open_telemetry)
-    }
-
-    /// Returns whether its servers may be logdrive's receivers, which take the ends of instances.
-    pub(crate) fn may_take_ends(&self) -> bool {
-        self.is_numbered
-    }
-}
-
-impl fmt::Debug for Scheme {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.name)
-    }
-}
-
-impl PartialEq for Scheme {
-    fn eq(&self, other: &Self) -> bool {
-        self.name == other.name
-    }
-}
-
-impl Eq for Scheme {}

@@ -2,7 +2,8 @@
 //!
 //! CloudWatch sends them with status 400, which otherwise makes the records dead letters.
 
-use crate::outputs::http::{Reply, Response};
+use crate::outputs::http::response::Response;
+use crate::outputs::http::status::Reply;
 use crate::outputs::session::{Answer, Retriable, RetryHint, Scope};
 
 /// Parts of the types and messages of errors, in lower case, that concern the signature's time.

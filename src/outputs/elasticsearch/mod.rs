@@ -15,7 +15,8 @@ use crate::outputs::decoder::Decoder;
 use crate::outputs::http::{self, Form, Part, Reply, Service};
 use crate::outputs::lines::HTTP;
 use crate::outputs::options::IndexName;
-use crate::outputs::session::{Answer, Connect, Options, Scheme};
+use crate::outputs::scheme::Scheme;
+use crate::outputs::session::{Answer, Connect, Options};
 use crate::primitives::clock::UtcNanos;
 use crate::record::json::{Encoder, Style};
 

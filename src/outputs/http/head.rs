@@ -13,7 +13,7 @@ use crate::outputs::aws;
 use crate::outputs::aws::refusal::Refusal;
 #[cfg(feature = "tls")]
 use crate::outputs::aws::request::{RequestSigner, unambiguous};
-use crate::outputs::http::Reply;
+use crate::outputs::http::status::Reply;
 use crate::outputs::request::HttpOptions;
 use crate::outputs::sasl::{Credentials, Secret, joined};
 use crate::outputs::session::{Answer, Broken, ConnectionInfo};

@@ -8,8 +8,8 @@ pub(crate) mod gzip;
 pub(crate) mod head;
 mod part;
 pub(crate) mod percent;
-mod response;
-mod status;
+pub(super) mod response;
+pub(super) mod status;
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -18,6 +18,7 @@ use std::time::Duration;
 use crate::outputs::api::HttpApi;
 use crate::outputs::http::head::Head;
 pub(crate) use crate::outputs::http::part::Part;
+use crate::outputs::http::response::RESPONSE_BYTES_MAX;
 pub(crate) use crate::outputs::http::response::Response;
 pub(crate) use crate::outputs::http::status::Reply;
 use crate::outputs::session::{
@@ -32,8 +33,6 @@ use crate::record::json::Style;
 /// thread, which avoids the latency of a handover. A larger request is encoded by a `Job`.
 const INLINE_BYTES_MAX: usize = 16 << 10;
 
-/// The size limit of a response, and of its decompressed body.
-const RESPONSE_BYTES_MAX: usize = 64 << 20;
 /// The time that a new connection must stay open before the server may close it as idle. If the
 /// server closes it earlier, without ever having responded, that counts as a connection failure.
 const IDLE_MIN: Duration = Duration::from_secs(1);

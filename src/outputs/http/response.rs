@@ -5,9 +5,10 @@ use std::time::{Duration, UNIX_EPOCH};
 use httparse::{EMPTY_HEADER, Status};
 
 use crate::batch::{Codec, decompress};
-use crate::outputs::http::RESPONSE_BYTES_MAX;
 use crate::outputs::session::{Broken, RetryAfter};
 
+/// The size limit of a response, and of its decompressed body.
+pub(super) const RESPONSE_BYTES_MAX: usize = 64 << 20;
 /// The limit on header lines in a response.
 const HEADERS_MAX: usize = 100;
 

@@ -1,6 +1,6 @@
 //! Classifies a response by its status code.
 
-use crate::outputs::http::Response;
+use crate::outputs::http::response::Response;
 use crate::outputs::session::{Answer, Fault, Rejected, Retriable, RetryHint, Scope};
 
 /// A server's error message is truncated to this many characters.

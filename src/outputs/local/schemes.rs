@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use crate::outputs::session::{Broken, Routing, Scheme};
+use crate::outputs::scheme::Scheme;
+use crate::outputs::session::{Broken, Routing};
 
 pub(crate) static FILE: Scheme = scheme("file");
 pub(crate) static STDOUT: Scheme = scheme("stdout");

@@ -20,7 +20,8 @@ use crate::outputs::decoder::Decoder;
 use crate::outputs::http::{Form, Part, Reply, Service};
 use crate::outputs::lines::HTTP;
 use crate::outputs::otlp::request::Request;
-use crate::outputs::session::{Answer, Scheme};
+use crate::outputs::scheme::Scheme;
+use crate::outputs::session::Answer;
 use crate::outputs::{http, records};
 use crate::primitives::loss;
 

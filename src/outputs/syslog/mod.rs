@@ -20,9 +20,10 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use crate::batch::Header;
+use crate::outputs::scheme::Scheme;
 use crate::outputs::session::{
     Answer, BatchInfo, Broken, Connect, Event, Fault, Options, Outgoing, Rejected, Room, Routing,
-    Scheme, Session,
+    Session,
 };
 use crate::outputs::syslog::message::Format;
 use crate::outputs::transmit::{Transmit, TransmitBatch};

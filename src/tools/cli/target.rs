@@ -6,7 +6,7 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
 use crate::Config;
-use crate::config::{ConfigError, Variable, quoting};
+use crate::config::{ConfigError, Variable, quote_pair};
 use crate::sys::sync::mutex::Mutex;
 use crate::tools::service;
 
@@ -102,7 +102,7 @@ impl Target {
         for pair in &self.set {
             let (name, value) = pair
                 .split_once('=')
-                .ok_or_else(|| format!("--set {}: expected NAME=VALUE", quoting::pair(pair)))?;
+                .ok_or_else(|| format!("--set {}: expected NAME=VALUE", quote_pair(pair)))?;
             config.set(name, value)?;
         }
 
