@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 use std::{fs, io};
 
+use crate::primitives::sort;
 use crate::storage::spool::ledger::LEDGER_FILE;
 use crate::storage::spool::options::{Options, StoreKind};
 use crate::storage::spool::types::Sync;
@@ -84,7 +85,7 @@ pub(crate) struct SystemDisk {
 impl SystemDisk {
     /// Keeps the oldest of `segments` open. Only the first call has an effect.
     pub(super) fn keep(&self, mut segments: Vec<PathBuf>) {
-        segments.sort();
+        sort::ascending(&mut segments);
         segments.truncate(KEPT_SEGMENTS_MAX);
 
         let mut kept = Vec::new();
