@@ -37,8 +37,12 @@ fn c_host_survives_connection_resets_and_resource_limits() {
         let mode = MODES[run as usize % MODES.len()];
         // The proxy resets connections at any byte.
         let proxy = Proxy::start(receiver.address, row.random(run));
-        let host = if mode == "resets" { proxy.address } else { receiver.address };
-        let url = env.url_of_topic("limits", &[host], OPTIONS);
+        let url = if mode == "resets" {
+            // Most of its connections end before a batch of the default size has passed.
+            env.url_of_topic("limits", &[proxy.address], &format!("{OPTIONS}&batch.bytes=16KiB"))
+        } else {
+            env.url_of_topic("limits", &[receiver.address], OPTIONS)
+        };
         let mut command = Command::new("timeout");
         command.args(["--signal=KILL", "100"]).arg(&program);
         command.args([&url, mode, &RECORDS.to_string()]);

@@ -24,8 +24,9 @@ use crate::support::{ReceiverProcess, reserved_address, test_env, wait};
 
 const KILLS_PER_ENV: u64 = 20;
 const FILES: u16 = 3;
-/// Lines written to a file at once.
-const LINES_MAX: u64 = 150;
+/// Lines written to a file at once, of about 8 KB each. The sidecar keeps the order of rotations
+/// only if it can unpack them within 10 s, so the backlog must be small enough for a debug build.
+const LINES_MAX: u64 = 30;
 /// A file that is truncated before its first read may be delivered out of order. logrotate leaves
 /// hours between rotations.
 const COPIED_AFTER: Duration = Duration::from_millis(200);
