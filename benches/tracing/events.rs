@@ -5,6 +5,8 @@
 
 use std::error::Error;
 use std::fs::File;
+use std::io::{self, Write};
+use std::sync::mpsc;
 use std::time::Duration;
 
 use tracing::{Span, info, info_span};
@@ -14,6 +16,22 @@ use tracing_subscriber::{EnvFilter, fmt, registry};
 
 const PATHS: [&str; 3] = ["/cart", "/api/orders/4711", "/search"];
 const USERS: [&str; 3] = ["ada", "grace", "edsger"];
+
+/// A file that disconnects a channel when it is closed.
+struct WatchedFile {
+    file: File,
+    _open: mpsc::Sender<()>,
+}
+
+impl Write for WatchedFile {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.file.write(bytes)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        self.file.flush()
+    }
+}
 
 fn main() -> Result<(), Box<dyn Error>> {
     let arguments = Vec::from_iter(std::env::args().skip(1));
@@ -28,13 +46,20 @@ fn main() -> Result<(), Box<dyn Error>> {
         client.close(Duration::from_secs(600))?;
         return Ok(());
     }
-    let (writer, _guard) = NonBlockingBuilder::default().lossy(false).finish(File::create(place)?);
+
+    let (open, closed) = mpsc::channel();
+    let file = WatchedFile { file: File::create(place)?, _open: open };
+    let (writer, guard) = NonBlockingBuilder::default().lossy(false).finish(file);
     let layer = fmt::layer().with_ansi(false).with_writer(writer);
     match back_end.as_str() {
         "fmt-json" => registry().with(layer.json().with_filter(filter)).init(),
         _ => registry().with(layer.with_filter(filter)).init(),
     }
     run(load, count.parse()?);
+
+    // The guard waits only a second for the queued lines, which can be too short under Valgrind.
+    drop(guard);
+    let _disconnected = closed.recv();
     Ok(())
 }
 
