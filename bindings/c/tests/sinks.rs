@@ -426,8 +426,9 @@ fn play(mut program: Command, scenario: &str, options: &str) -> Outputs {
     let command = format!("{} level shop --dir {path}/ring", support::tool().display());
     let url = file_url(dir.path()) + "&name=shop" + options;
     let output = support::run(program.args([scenario, &url, &command, &path.to_string()]));
-    assert!(output.status.success(), "{scenario}: {output:?}");
     let read = |name: &str| fs::read_to_string(dir.path().join(name)).unwrap_or_default();
+    assert!(output.status.success(), "{scenario}: {output:?}\n{}", read("answers.log"));
+
     let warnings = read("err.log") + &read("out.log");
     Outputs { ours: read("out.log"), own: read("own.log"), warnings }
 }
@@ -482,6 +483,8 @@ fn spdlogs_levels_and_sinks_stay_the_applications() {
         ("change", "", has_raised),
         ("unrelated", "", has_raised),
         ("unregistered", "", |it| it.assert_warns_once("does not know the logger 'apart'")),
+        ("unregistered", AUTOMATIC, |it| it.assert_warns_once("does not know the logger 'apart'")),
+        ("short-lived", AUTOMATIC, |it| assert_eq!(it.ours.matches("done").count(), 2)),
     ];
     play_all(|| Checker::Thread.command(&program), scenarios);
 }

@@ -157,12 +157,34 @@ static void unregistered(const stage &given) {
   REQUIRE(std::system("cat answers.log >&2") == 0);
 }
 
+// The callback never sees these loggers, and the quiet ones own enough pointers to our sink for both.
+static void short_lived(const stage &given) {
+  const auto sink = std::make_shared<logdrive::spdlog_sink>(given.url);
+  add_logger("quiet", sink);
+  add_logger("also quiet", sink);
+
+  add_logger("job", sink)->info("done");
+  spdlog::drop("job");
+
+  // The registry is locked during this one's only event.
+  add_logger("other job", sink);
+  spdlog::apply_all([](const logger_ptr &each) {
+    if (each->name() == "other job") {
+      each->info("done");
+    }
+  });
+  spdlog::drop("other job");
+
+  REQUIRE(given.level("trace"));
+}
+
 int main(int, char **arguments) {
   const stage given(arguments);
   const std::pair<const char *, void (*)(const stage &)> scenarios[] = {
       {"explicit", explicit_form}, {"automatic", automatic_form}, {"other sink", other_sink},
       {"added sink", added_sink},  {"sessions", sessions},        {"change", change},
-      {"unrelated", unrelated},    {"unregistered", unregistered}, {"early failure", early_failure}};
+      {"unrelated", unrelated},    {"unregistered", unregistered}, {"early failure", early_failure},
+      {"short-lived", short_lived}};
   for (const auto &[name, play] : scenarios) {
     if (given.scenario == name) {
       play(given);
