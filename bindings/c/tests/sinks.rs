@@ -476,7 +476,9 @@ fn spdlogs_levels_and_sinks_stay_the_applications() {
         ("explicit", EXPLICIT, is_recorded_quietly),
         ("automatic", AUTOMATIC, is_recorded_with_a_warning),
         ("automatic", EXPLICIT, is_recorded_with_a_warning),
-        ("early failure", AUTOMATIC, is_recorded_with_a_warning),
+        ("early failure", AUTOMATIC, |it| it.assert_only_recorded("detail")),
+        // The exit omits the warning if a poll of the control file holds the framework's entry.
+        ("early failure", "&recorder=debug&control=off", is_recorded_with_a_warning),
         ("other sink", AUTOMATIC, is_skipped_with_a_warning),
         ("added sink", AUTOMATIC, |it| assert_eq!(it.own.matches("detail").count(), 1)),
         ("sessions", AUTOMATIC, |it| it.assert_only_recorded("detail")),
