@@ -16,7 +16,7 @@
     <dependency>
       <groupId>io.logdrive</groupId>
       <artifactId>logdrive</artifactId>
-      <version>0.2.4</version>
+      <version>0.2.5</version>
     </dependency>
     <dependency>
       <groupId>ch.qos.logback</groupId>
