@@ -31,6 +31,7 @@ pub(crate) enum Advice {
     PopulateRead,
     PopulateWrite,
     Remove,
+    NoHugePages,
 }
 
 /// Returns the machine's host name.

@@ -74,6 +74,11 @@ impl Mapping {
     pub(crate) fn create_sparse(path: &Path, bytes: u64) -> io::Result<Mapping> {
         let file = create_sparse(path, bytes)?;
         let mapped = Mapping::of_file(&file, bytes).and_then(|mut mapping| {
+            // On a tmpfs with huge pages, one byte would otherwise take 2 MiB. A kernel without
+            // them refuses the request.
+            // SAFETY: the request changes no byte.
+            let _hint = unsafe { os::advise(mapping.as_ptr(), mapping.len(), Advice::NoHugePages) };
+
             for allocation in [Allocation::ByRange, Allocation::ByPage] {
                 mapping.allocation = allocation;
                 if mapping.allocate(0..1).is_ok() && file.metadata()?.blocks() > 0 {
