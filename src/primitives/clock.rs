@@ -400,11 +400,17 @@ mod tests {
     #[test]
     fn ticks_convert_to_the_wall_clock() {
         let clock = Clock::start();
-        let before = clock.wall_nanos();
+        let before = clock.moment();
         let ticks = clock.ticks();
-        let after = clock.wall_nanos();
-        let converted = clock.calibrate().wall_nanos_of(ticks);
-        // 1 ms of slack: the wall clock may be slewed, and the first rate is good to 0.03 %.
-        assert!(converted + 1_000_000 > before && converted < after + 1_000_000);
+        std::thread::sleep(Duration::from_millis(10));
+        let calibration = clock.calibrate();
+        let elapsed = clock.moment().since(before);
+
+        // The wall clock may be stepped at any time, so only the monotonic one is compared closely.
+        let age = Duration::from_nanos(calibration.wall_nanos - calibration.wall_nanos_of(ticks));
+        let slack = Duration::from_millis(1);
+        assert!(age + slack > Duration::from_millis(10) && age < elapsed + slack, "{age:?}");
+        let offset = Duration::from_nanos(calibration.wall_nanos.abs_diff(clock.wall_nanos()));
+        assert!(offset < Duration::from_secs(60), "{offset:?}");
     }
 }

@@ -3,6 +3,7 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::time::SystemTime;
 
 /// Returns the target directory of the running test's profile.
 pub fn profile_dir() -> PathBuf {
@@ -25,5 +26,7 @@ pub fn is_current(artifact: &Path) -> bool {
     // The file is a rule for make, in which a backslash escapes a space.
     let rule = rule.replace("\\ ", "\0");
     let mut sources = rule.split_whitespace().skip(1).map(|source| source.replace('\0', " "));
-    !sources.any(|source| modified(Path::new(&source)).is_ok_and(|changed| changed > built))
+    // A source can be dated in the future, as when it comes from a zip file.
+    let is_newer = |changed: SystemTime| changed > built && changed.elapsed().is_ok();
+    !sources.any(|source| modified(Path::new(&source)).is_ok_and(is_newer))
 }

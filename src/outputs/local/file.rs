@@ -198,6 +198,11 @@ impl LogFile {
         log.file()?.set_modified(written)
     }
 
+    #[cfg(test)]
+    pub(super) fn wait_for_archive(&mut self) {
+        self.archive.wait();
+    }
+
     pub(super) fn finish_batch(&mut self, end: RecordId) {
         self.obsolete = Some(end);
     }

@@ -69,6 +69,12 @@ impl Sink {
         self.file.maintain();
     }
 
+    /// Waits until the rotated files are compressed. Dropping the sink waits only briefly.
+    #[cfg(test)]
+    pub(super) fn wait_for_archive(&mut self) {
+        self.file.wait_for_archive();
+    }
+
     /// Tells a log file that the spool has the outcomes of an instance's records before `end`.
     pub(super) fn release(&mut self, end: RecordId) {
         if let LocalTarget::File(path) = &self.place {

@@ -25,7 +25,10 @@ struct Site {
 
 impl Site {
     fn new() -> Self {
-        let dir = tempfile::tempdir().unwrap();
+        Self::in_dir(tempfile::tempdir().unwrap())
+    }
+
+    fn in_dir(dir: TempDir) -> Self {
         Self { path: dir.path().join("app.log"), dir, warnings: FileWarnings::default() }
     }
 
@@ -67,6 +70,7 @@ impl Site {
             number += count as u64;
             rest = rest.skip(count);
         }
+        sink.wait_for_archive();
         drop(sink);
         assert_eq!(self.warnings.take(), [""; 0]);
     }
@@ -167,14 +171,15 @@ fn an_interrupted_write_is_completed_in_a_file_that_was_moved_to_another_directo
 /// logrotate creates the next file exclusively, a moment after it has moved the log.
 #[test]
 fn the_program_that_has_moved_the_log_gets_time_to_create_the_next_one() {
-    let site = Site::new();
+    // Some file systems keep times only to the second.
+    let site = Site::in_dir(tempfile::tempdir_in("/dev/shm").unwrap());
+    let changed = || site.dir.path().metadata().unwrap().modified().unwrap();
     let mut sink = site.sink(FileOptions::default());
     sink.write((DEAD, 0), Lines::of("before\n").all(), &false.into()).unwrap();
-    let start = SystemTime::UNIX_EPOCH + SystemTime::UNIX_EPOCH.elapsed().unwrap();
     fs::rename(&site.path, site.path.with_extension("log.1")).unwrap();
+    let moved = changed();
     sink.write((DEAD, 1), Lines::of("after\n").all(), &false.into()).unwrap();
-    let created = site.dir.path().metadata().unwrap().modified().unwrap();
-    assert!(created >= start + Duration::from_millis(200));
+    assert!(changed() >= moved + Duration::from_millis(200));
     assert_eq!(site.contents(), ["after\n", "before\n"]);
 }
 

@@ -138,14 +138,18 @@ mod tests {
     use std::os::unix::fs::MetadataExt;
     use std::sync::atomic::{AtomicU32, Ordering};
 
+    /// Unlike ZFS, a tmpfs counts a file's blocks at once.
+    const TMPFS: &str = "/dev/shm";
+
     #[test]
     fn freeing_a_files_blocks_keeps_its_length() {
-        let dir = tempfile::tempdir().unwrap();
-        let file = create_allocated(&dir.path().join("file"), 1 << 20).unwrap();
+        let dir = tempfile::tempdir_in(TMPFS).unwrap();
+        // A whole huge page, in case the tmpfs has those.
+        let file = create_allocated(&dir.path().join("file"), 2 << 20).unwrap();
         assert!(file.metadata().unwrap().blocks() > 0);
         deallocate(&file).unwrap();
         let metadata = file.metadata().unwrap();
-        assert_eq!((metadata.len(), metadata.blocks()), (1 << 20, 0));
+        assert_eq!((metadata.len(), metadata.blocks()), (2 << 20, 0));
     }
 
     /// The number of signals that the handler below has received.
@@ -178,7 +182,7 @@ mod tests {
 
     #[test]
     fn the_fallback_allocates_by_writing_zeros() {
-        let file = tempfile::tempfile().unwrap();
+        let file = tempfile::tempfile_in(TMPFS).unwrap();
         write_zeros(&file, 150_000).unwrap();
         let metadata = file.metadata().unwrap();
         assert_eq!(metadata.len(), 150_000);

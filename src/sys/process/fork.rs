@@ -146,6 +146,7 @@ extern "C" fn wipe() {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::sys::weak::weak;
 
     #[test]
     fn parent_child_and_grandchild_have_different_generations() {
@@ -173,17 +174,19 @@ mod tests {
     /// `_Fork` and a raw `clone` run no atfork handlers, so only the zeroed page detects them.
     #[test]
     fn a_fork_without_atfork_handlers_changes_the_generation() {
-        unsafe extern "C" {
-            fn _Fork() -> libc::pid_t;
-        }
         let raw_clone = || {
             let no_flags = libc::c_long::from(libc::SIGCHLD);
             // SAFETY: as `fork`: without a stack the child goes on here, on a copy of this one.
             unsafe { libc::syscall(libc::SYS_clone, no_flags, 0, 0, 0, 0) as libc::pid_t }
         };
-        // SAFETY: the child only loads, stores and exits.
-        let without_handlers = || unsafe { _Fork() };
-        let ways: [&dyn Fn() -> libc::pid_t; 2] = [&raw_clone, &without_handlers];
+        // glibc has it from 2.34 on.
+        let without_handlers =
+            weak!("_Fork", extern "C" fn() -> libc::pid_t).map(|it| move || it());
+        let mut ways: Vec<&dyn Fn() -> libc::pid_t> = vec![&raw_clone];
+        if let Some(fork) = &without_handlers {
+            ways.push(fork);
+        }
+
         for (way, fork) in ways.iter().enumerate() {
             let mine = generation();
             let child = fork();

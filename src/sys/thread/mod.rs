@@ -406,40 +406,23 @@ mod tests {
         assert_eq!(ours, everywhere);
     }
 
-    /// Installs a seccomp filter that forbids `sched_setaffinity` in the calling thread and the
-    /// threads that it starts.
-    fn forbid_setting_cores() {
-        let [load, equal, end] = [
-            libc::BPF_LD | libc::BPF_W | libc::BPF_ABS,
-            libc::BPF_JMP | libc::BPF_JEQ | libc::BPF_K,
-            libc::BPF_RET | libc::BPF_K,
-        ];
-        let step = |code: u32, jt, jf, k| libc::sock_filter { code: code as u16, jt, jf, k };
-        let refusal = libc::SECCOMP_RET_ERRNO | libc::EPERM as u32;
-        let mut steps = [
-            // The call's number is the first word of what a filter sees.
-            step(load, 0, 0, 0),
-            step(equal, 0, 1, libc::SYS_sched_setaffinity as u32),
-            step(end, 0, 0, refusal),
-            step(end, 0, 0, libc::SECCOMP_RET_ALLOW),
-        ];
-        let filter = libc::sock_fprog { len: steps.len() as u16, filter: steps.as_mut_ptr() };
-        // SAFETY: numbers alone; without new privileges anybody may set a filter.
-        assert_eq!(unsafe { libc::prctl(libc::PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) }, 0);
-        let mode = libc::SECCOMP_MODE_FILTER;
-        // SAFETY: the filter is whole, and copied by the kernel.
-        assert_eq!(unsafe { libc::prctl(libc::PR_SET_SECCOMP, mode, &raw const filter) }, 0);
-    }
-
-    #[allow(clippy::disallowed_methods, reason = "an application's thread, which is joined")]
+    #[cfg(target_env = "gnu")]
     #[test]
     fn affinity_is_not_set_if_the_caller_has_that_of_the_main_thread() {
-        let host = std::thread::spawn(|| {
-            forbid_setting_cores();
-            let start = Box::new(Start { name: CString::default(), body: Box::new(|| {}) });
-            create(start, set_scheduling).map(|_id| ()).map_err(|(_start, error)| error)
-        });
-        host.join().unwrap().expect("no call that a filter refuses");
+        let mut attributes = MaybeUninit::<libc::pthread_attr_t>::uninit();
+        // SAFETY: `attributes` has room for the result.
+        assert_eq!(unsafe { libc::pthread_attr_init(attributes.as_mut_ptr()) }, 0);
+        set_scheduling(attributes.as_mut_ptr());
+
+        // SAFETY: the attributes are initialised, and `cores` has the given size.
+        let count = unsafe {
+            let mut cores = std::mem::zeroed::<libc::cpu_set_t>();
+            let bytes = size_of_val(&cores);
+            libc::pthread_attr_getaffinity_np(attributes.as_ptr(), bytes, &raw mut cores);
+            libc::CPU_COUNT(&cores)
+        };
+        // Without an affinity, glibc reports every possible core, and makes no call to set one.
+        assert_eq!(count, libc::CPU_SETSIZE);
     }
 
     #[test]

@@ -111,7 +111,7 @@ impl Archive {
 
     /// Waits until the background work is done.
     #[cfg(test)]
-    pub(super) fn wait(&mut self) {
+    pub(in crate::outputs::local) fn wait(&mut self) {
         self.thread.take().map(Thread::join);
     }
 

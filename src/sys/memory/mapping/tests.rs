@@ -6,7 +6,8 @@ use std::os::unix::fs::MetadataExt;
 
 #[test]
 fn writes_reach_the_file_and_its_blocks_are_allocated() {
-    let dir = tempfile::tempdir().unwrap();
+    // Unlike ZFS, a tmpfs counts a file's blocks at once.
+    let dir = tempfile::tempdir_in("/dev/shm").unwrap();
     let path = dir.path().join("file");
     let mut mapping = Mapping::create(&path, 8192).unwrap();
     let metadata = fs::metadata(&path).unwrap();
