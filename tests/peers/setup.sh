@@ -190,6 +190,7 @@ java-senders)
     ;;
 # The compilers that bindings/c/README.md names.
 gcc-oldest) conda_install gxx_impl_linux-64=8.5.0 ;;
+old-glibc) conda_install gcc_impl_linux-64=8.5.0 sysroot_linux-64=2.28 ;;
 gcc-newest) conda_install gxx_impl_linux-64=16.2.0 ;;
 clang-oldest) conda_install clangxx=14.0.6 gxx_impl_linux-64=8.5.0 ;;
 clang-newest) conda_install clangxx=23.1.3 ;;
