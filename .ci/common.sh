@@ -23,25 +23,8 @@ workspace=("${locked[@]}" --workspace --exclude logdrive-python --features "$fea
 main_packages=("${locked[@]}" -p logdrive -p logdrive-bindings --features "$features")
 # Unit tests that `make models` runs instead of `make unit`.
 slow_models=(
-    a_hundred_dns_changes
-    a_long_backlog_is_found_and_resolved
-    a_partition_gets_every_record_once
-    a_single_flip_anywhere
-    batches_appended_while_the_read_ahead_is_full
-    each_period_of_a_day
-    equal_receivers_get_equal_shares
-    every_record_arrives_and_no_receiver_stores
-    load_balancer::tests::rebinding::
-    load_balancer::tests::storm::
-    random_server_behaviour_drops_only
-    tools::sidecar::files::tests::model::
-    storage::spool::tests::model::
-    pipeline::sender::tests::capacity::
-    the_batches_that_wait_for_a_retry
-    valid_otlp_batches_behind_rejected_ones
-    keyed_records_arrive_once_and_in_order
-    storage::spool::tests::every_write::
-    pipeline::sender::simulation::
+    ::slow_ load_balancer::tests::{rebinding,storm}:: pipeline::sender::{simulation,tests::capacity}::
+    storage::spool::tests::{model,every_write}:: tools::sidecar::files::tests::model::
 )
 failed_steps=()
 failed_command=

@@ -258,7 +258,7 @@ fn one_partition(root: &Path) -> ([PathBuf; 1], Partition) {
 }
 
 #[test]
-fn batches_appended_while_the_read_ahead_is_full_are_read_after_a_rescan() {
+fn slow_batches_appended_while_the_read_ahead_is_full_are_read_after_a_rescan() {
     const STORED: u64 = 76_000;
     let root = tempfile::tempdir().unwrap();
     let ((dirs, mut partition), mut printed) = (one_partition(root.path()), Vec::new());

@@ -104,7 +104,7 @@ fn run_random_scenario(scheme: &'static str, seed: u64) {
 }
 
 #[test]
-fn random_server_behaviour_drops_only_rejected_records_and_blocks_no_healthy_topic() {
+fn slow_random_server_behaviour_drops_only_rejected_records_and_blocks_no_healthy_topic() {
     for seed in 0..scaled(6, 600) {
         SCHEMES.iter().for_each(|scheme| run_random_scenario(scheme.name, seed));
     }
@@ -377,7 +377,7 @@ fn otlp_resumes_when_its_newest_record_is_accepted() {
 
 #[cfg(feature = "http")]
 #[test]
-fn valid_otlp_batches_behind_rejected_ones_are_delivered() {
+fn slow_valid_otlp_batches_behind_rejected_ones_are_delivered() {
     for (bad, good, good_records) in [(200, 400, 1), (30, 100, 5), (200, 5, 80), (1_000, 20, 1)] {
         for gap in [Duration::ZERO, SECOND / 25] {
             let mut harness = Harness::with_fast_link("otlp", "");
@@ -477,7 +477,7 @@ fn one_stale_timestamp_does_not_change_those_of_later_batches() {
 
 #[cfg(feature = "http")]
 #[test]
-fn the_batches_that_wait_for_a_retry_can_be_evicted() {
+fn slow_the_batches_that_wait_for_a_retry_can_be_evicted() {
     let options = "&spool.bytes_max=16MiB&backoff.min=10s";
     let mut harness = Harness::with_fast_link("elasticsearch", options);
     harness.network.lock().script.is_blocked = true;

@@ -6,7 +6,7 @@ const PARTITIONS: u64 = 3;
 const SEEDS: u64 = 24;
 
 #[test]
-fn keyed_records_arrive_once_and_in_order_through_kills_and_rejections() {
+fn slow_keyed_records_arrive_once_and_in_order_through_kills_and_rejections() {
     let mut killed_in_flight = 0;
     for seed in 0..SEEDS {
         let options = ["&codec=none", "&spool.store=file"][seed as usize % 2];

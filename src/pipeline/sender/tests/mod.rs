@@ -606,7 +606,7 @@ impl Harness {
 }
 
 #[test]
-fn every_record_arrives_and_no_receiver_stores_it_twice() {
+fn slow_every_record_arrives_and_no_receiver_stores_it_twice() {
     for seed in 0..scaled(SEEDS, SEEDS) {
         for lines in Harness::new(seed, "receivers", 3, "").run(seed) {
             let mut once = lines.clone();
@@ -618,7 +618,7 @@ fn every_record_arrives_and_no_receiver_stores_it_twice() {
 }
 
 #[test]
-fn a_partition_gets_every_record_once_and_in_order() {
+fn slow_a_partition_gets_every_record_once_and_in_order() {
     for seed in 0..scaled(SEEDS, SEEDS) {
         let lines = Harness::new(seed, "kafka", 1, "").run(seed).remove(0);
         let in_order = (0..lines.len()).map(|number| number.to_string());

@@ -114,7 +114,7 @@ proptest! {
 }
 
 #[test]
-fn a_single_flip_anywhere_in_the_first_page_loses_nothing() {
+fn slow_a_single_flip_anywhere_in_the_first_page_loses_nothing() {
     let (pristine, stored) = filled();
     for file in segment_files(pristine.path()) {
         for at in (0..160).chain([4095]) {

@@ -24,7 +24,7 @@ fn commit_backlog(writer: &mut Writer, random: &mut fastrand::Rng) -> [BTreeSet<
 }
 
 #[test]
-fn a_long_backlog_is_found_and_resolved_in_any_order() {
+fn slow_a_long_backlog_is_found_and_resolved_in_any_order() {
     for (seed, store) in [(1, StoreKind::Mapped), (2, StoreKind::File)] {
         let (mut random, dir) = (fastrand::Rng::with_seed(seed), private_dir().unwrap());
         let (mut writer, mut reader) = create(dir.path(), INSTANCE, &long_options(store)).unwrap();

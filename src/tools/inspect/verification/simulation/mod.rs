@@ -211,7 +211,7 @@ fn compare(run: &Run, findings: &Findings, kept_ms: i64) {
 }
 
 #[test]
-fn each_period_of_a_day_agrees_with_an_independent_count() {
+fn slow_each_period_of_a_day_agrees_with_an_independent_count() {
     let mut verdicts = Vec::new();
     for seed in 0..crate::primitives::scale::scaled(5, 200) {
         println!("seed {seed}");

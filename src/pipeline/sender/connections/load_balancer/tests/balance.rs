@@ -6,7 +6,7 @@ use super::simulation::*;
 use crate::pipeline::sender::connections::load_balancer::Options;
 
 #[test]
-fn equal_receivers_get_equal_shares_under_light_and_heavy_load() {
+fn slow_equal_receivers_get_equal_shares_under_light_and_heavy_load() {
     for seed in SEEDS {
         for receivers in [3, 5] {
             for offer_every in [milliseconds(20), milliseconds(1)] {

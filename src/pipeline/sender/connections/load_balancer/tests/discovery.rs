@@ -10,7 +10,7 @@ use crate::pipeline::sender::connections::load_balancer::{
 use crate::primitives::ids::{EndpointId, Moment};
 
 #[test]
-fn a_hundred_dns_changes_cause_no_loss_and_no_stall() {
+fn slow_a_hundred_dns_changes_cause_no_loss_and_no_stall() {
     for seed in SEEDS {
         let mut network = Network::new(seed, 8);
         network.endpoints_by_id.insert(EndpointId(0), vec![0, 1, 2]);
