@@ -9,8 +9,8 @@ check=$(basename "$0")
 locked=()
 if [ -n "${CI:-}" ]; then locked=(--locked); fi
 target_dir=$(realpath -ms "${CARGO_TARGET_DIR:-$PWD/target}")
-# Checks use the same inputs in every run. tests/support/random.rs reads FRESH_SEEDS too.
-if [ -z "${FRESH_SEEDS:-}" ]; then export PROPTEST_RNG_SEED=${PROPTEST_RNG_SEED:-1}; fi
+# .cargo/config.toml has the usual seed. tests/support/random.rs reads FRESH_SEEDS too.
+if [ -n "${FRESH_SEEDS:-}" ]; then export PROPTEST_RNG_SEED=${PROPTEST_RNG_SEED:-$SRANDOM}; fi
 # Receivers refuse world-writable directories.
 umask 022
 peers_dir=${PEERS_DIR:-$PWD/target/peers}
