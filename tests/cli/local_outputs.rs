@@ -115,6 +115,7 @@ fn a_layout_gets_the_location_thread_and_precision_that_it_shows() {
     assert!(times.iter().any(|time| !time.ends_with("000000")), "{text}");
 }
 
+#[cfg(any(feature = "log", feature = "slog", feature = "tracing"))]
 #[test]
 fn the_line_of_a_formatter_is_written_as_it_is_unless_there_is_a_layout_or_json() {
     let env = TestEnv::new();
@@ -159,6 +160,7 @@ fn a_formatters_line_is_cut_only_by_its_own_size() {
     assert_eq!(read(&path), format!("[shop] {text} [REDACTED]\r\n"));
 }
 
+#[cfg(any(feature = "log", feature = "slog", feature = "tracing"))]
 #[test]
 fn a_notice_is_json_after_a_json_line_and_before_a_formatters_first_line() {
     for (earlier, has_formatter, is_json) in [
