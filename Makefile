@@ -6,7 +6,7 @@
 
 TEST := build-test unit smoke
 BUILD := build wheel jar
-LINT := fmt clippy features scripts shared-build host-features versions
+LINT := fmt clippy features scripts host-features versions
 GATE := doctest large-pages process privileged models faults exactly-once c python java compat
 
 # The groups of the full run, each with the builds that its checks do not make themselves. Together
@@ -35,35 +35,34 @@ help: ## list the targets
 	@echo "  groups of test-all: $(GROUP_TARGETS)"
 	@echo "  single checks: $(CHECKS)"
 
-# With these arguments, cargo selects the features of `make test` for an example or a test. The demos
-# and the tests therefore share one build, which `make shared-build` checks.
-TEST_BUILD := -p logdrive -p logdrive-bindings --features $(shell cat .ci/test-features.txt)
-
-demo: ## log to three receivers, kill one, verify delivery (FILES="..." to use your own logs)
-	@echo "Eight threads log for 16 seconds to three receivers, one of which is killed and restarted."
-	@echo "Then each line is read back and compared. The first time this is built, which takes a few minutes."
-	@cargo build $(TEST_BUILD) -p logdrive-demo --example demo
-	@"$${CARGO_TARGET_DIR:-target}/debug/examples/demo" $(FILES)
-
-demo-control: ## find a noisy statement, limit it and change levels in a running service
-	@cargo build $(TEST_BUILD) -p logdrive-demo --bin logdrive --example shop
-	@examples/demo/control.sh "$${CARGO_TARGET_DIR:-target}/debug"
-
 PREFIX ?= /usr/local
 CARGO ?= cargo
+RELEASE_DIR := $${CARGO_TARGET_DIR:-target}/release
+
+demo: ## log at full speed, kill receivers and the logger, verify delivery (FILES="..." for your own logs)
+	@echo "Building the demo with optimisations. The first time, that takes a few minutes."
+	@$(CARGO) build --locked --release -p logdrive-demo --example demo
+	@"$(RELEASE_DIR)/examples/demo" $(FILES)
+
+demo-control: ## find a noisy statement, limit it and change levels in a running service
+	@$(CARGO) build --locked --release --features cli --bin logdrive
+	@$(CARGO) build --locked --release -p logdrive-demo --example shop
+	@examples/demo/control.sh "$(RELEASE_DIR)"
+
 install: ## build the command and install it, stripped, with the manual (PREFIX=/usr/local)
 	$(CARGO) build --locked --release --features cli --bin logdrive
-	packaging/install-stripped.sh "$${CARGO_TARGET_DIR:-target}/release/logdrive" "$(DESTDIR)$(PREFIX)/bin/logdrive"
+	packaging/install-stripped.sh "$(RELEASE_DIR)/logdrive" "$(DESTDIR)$(PREFIX)/bin/logdrive"
 	packaging/install-manual.sh "$(DESTDIR)$(PREFIX)/share/doc/logdrive"
 
 uninstall: ## remove the command, the C library and the manual, but no records (PREFIX=/usr/local)
 	packaging/uninstall.sh "$(DESTDIR)$(PREFIX)"
 
 # The unit tests and the scripts in .ci/ need Linux. `make posix` runs the other branch.
+SMOKE := -p logdrive -p logdrive-bindings --features cli --test smoke --test c_smoke
 test: ## unit tests, and the main job from end to end; needs only Rust and gcc
 ifeq ($(shell uname),Darwin)
-	cargo build $(TEST_BUILD) -p logdrive-c --lib --test smoke
-	cargo test $(TEST_BUILD) --test smoke -- --test-threads=1 --skip=::child_process
+	cargo build $(SMOKE) -p logdrive-c --lib
+	cargo test $(SMOKE) -- --skip=::child_process
 	@echo "On macOS, only these smoke tests run. All other tests need Linux."
 else
 	@.ci/tools >/dev/null

@@ -15,7 +15,7 @@ if [ -n "${FRESH_SEEDS:-}" ]; then export PROPTEST_RNG_SEED=${PROPTEST_RNG_SEED:
 umask 022
 peers_dir=${PEERS_DIR:-$PWD/target/peers}
 # The one build configuration of all tiers. maturin builds the Python package.
-features=$(<.ci/test-features.txt)
+features=cli,log,slog,tracing,opentelemetry,crash_points
 # Otherwise `network` would compile everything again. The other tiers avoid its dependencies.
 if [ -n "${IN_FULL_RUN:-}" ]; then features=zookeeper,$features; fi
 workspace=("${locked[@]}" --workspace --exclude logdrive-python --features "$features")

@@ -1,96 +1,124 @@
-//! Tracks what each thread logged, and verifies that the receivers stored exactly those lines.
-//!
-//! Every line ends with its thread index and line number, and a hash of each line is saved when it
-//! is logged. This detects every missing, duplicated or corrupted line.
+//! The demo's own account of what was logged, and its comparison with what the receivers have.
+//! Neither relies on logdrive's counts.
 
-use std::error::Error;
-use std::hash::{DefaultHasher, Hasher};
-use std::path::PathBuf;
+use std::fs::File;
+use std::io;
+use std::os::unix::fs::FileExt;
+use std::path::{Path, PathBuf};
 
 use logdrive::inspect::catalogue::Catalogue;
-use logdrive::inspect::records;
-use logdrive::inspect::records::ReadError;
+use logdrive::inspect::records::{self, ReadError};
 
-/// The headers of logdrive's own reports of lost and refused records, which no thread has logged.
-const REPORT_HEADERS: [&[u8]; 2] = [b"logdrive.loss", b"logdrive.refused"];
+use crate::Result;
+use crate::lines::{self, Lines};
+use crate::service::{self, Run};
 
-/// The hashes of the lines that one thread logged, indexed by line number.
-#[derive(Debug, Default)]
-pub struct Logged {
-    hashes: Vec<u64>,
+/// The threads of all runs.
+const THREADS: usize = Run::ALL.len() * service::THREADS;
+const COUNT_BYTES: usize = size_of::<u64>();
+
+/// How many log calls of each thread have succeeded. It is a file, so that it outlives the kill.
+pub struct Tally {
+    file: File,
 }
 
-impl Logged {
-    /// Returns the number of lines logged so far, which is also the number of the next line.
-    pub fn count(&self) -> u64 {
-        self.hashes.len() as u64
+impl Tally {
+    pub fn open(dir: &Path) -> io::Result<Self> {
+        let path = dir.join("tally");
+        let file =
+            File::options().read(true).write(true).create(true).truncate(false).open(path)?;
+        file.set_len((THREADS * COUNT_BYTES) as u64)?;
+        Ok(Self { file })
     }
 
-    /// Saves the hash of the next line.
-    pub fn add(&mut self, line: &[u8]) {
-        self.hashes.push(hash(line));
+    pub fn set(&self, thread: usize, count: u64) -> io::Result<()> {
+        self.file.write_all_at(&count.to_ne_bytes(), (thread * COUNT_BYTES) as u64)
+    }
+
+    pub fn all(&self) -> io::Result<[u64; THREADS]> {
+        let mut counts = [[0; COUNT_BYTES]; THREADS];
+        self.file.read_exact_at(counts.as_flattened_mut(), 0)?;
+        Ok(counts.map(u64::from_ne_bytes))
     }
 }
 
-/// The result of comparing the logged lines with the received ones, as line counts.
-#[derive(Debug, Default)]
-pub struct Verdict {
-    pub logged: u64,
+/// The result of the comparison, in lines.
+#[derive(Debug, Default, PartialEq)]
+pub struct Comparison {
+    pub accepted: u64,
     pub read: u64,
+    /// Lines that arrived, although the kill came before their thread could count them.
+    pub uncounted: u64,
     pub missing: u64,
     pub duplicated: u64,
+    /// Lines that no thread has logged.
     pub corrupted: u64,
 }
 
-impl Verdict {
+impl Comparison {
     pub fn is_clean(&self) -> bool {
         self.missing == 0 && self.duplicated == 0 && self.corrupted == 0
     }
 }
 
-/// Reads the receivers' directories as `logdrive cat` does, and compares the records with `logged`.
-pub fn compare(logged: &[Logged], dirs: &[PathBuf]) -> Result<Verdict, Box<dyn Error>> {
+/// Reads the receivers' directories as `logdrive cat` does, and compares each line byte by byte.
+pub fn compare(lines: &Lines, accepted: &[u64], dirs: &[PathBuf]) -> Result<Comparison> {
     let catalogue = Catalogue::of(dirs, None)?;
-    let mut verdict = Verdict {
-        logged: logged.iter().map(Logged::count).sum(),
-        corrupted: catalogue.damaged,
-        ..Verdict::default()
-    };
-    let mut seen: Vec<Vec<bool>> = logged.iter().map(|of| vec![false; of.hashes.len()]).collect();
+    let mut checklist = Checklist::new(lines, accepted);
     records::for_each(&catalogue, |record| {
-        if record.view.headers().any(|(name, _)| REPORT_HEADERS.contains(&name)) {
-            return Ok(());
-        }
-        let line = record.view.value.unwrap_or_default();
-        verdict.read += 1;
-        let place = parse_mark(line).and_then(|(thread, number)| {
-            let is_seen = seen.get_mut(thread)?.get_mut(number)?;
-            (logged[thread].hashes[number] == hash(line)).then_some(is_seen)
-        });
-        match place {
-            Some(is_seen) => verdict.duplicated += u64::from(std::mem::replace(is_seen, true)),
-            // The line matches none that was logged.
-            None => verdict.corrupted += 1,
-        }
+        checklist.check(record.view.value.unwrap_or_default());
         Ok::<_, ReadError>(())
     })?;
-    verdict.missing = seen.iter().flatten().filter(|is_seen| !**is_seen).count() as u64;
-    Ok(verdict)
+
+    let mut comparison = checklist.finish();
+    comparison.corrupted += catalogue.damaged;
+    Ok(comparison)
 }
 
-fn hash(line: &[u8]) -> u64 {
-    let mut hasher = DefaultHasher::new();
-    hasher.write(line);
-    hasher.finish()
+struct Checklist<'a> {
+    lines: &'a Lines,
+    accepted: &'a [u64],
+    /// For each thread and line number, whether the line has been read.
+    seen: Vec<Vec<bool>>,
+    expected: Vec<u8>,
+    comparison: Comparison,
 }
 
-/// Parses the `THREAD-NUMBER` ID at the end of a line. Punctuation may follow the ID.
-fn parse_mark(line: &[u8]) -> Option<(usize, usize)> {
-    let is_mark = |byte: &u8| byte.is_ascii_digit() || *byte == b'-';
-    let end = line.iter().rposition(is_mark)? + 1;
-    let start = line[..end].iter().rposition(|byte| !is_mark(byte)).map_or(0, |at| at + 1);
-    let (thread, number) = std::str::from_utf8(&line[start..end]).ok()?.split_once('-')?;
-    Some((thread.parse().ok()?, number.parse().ok()?))
+impl<'a> Checklist<'a> {
+    fn new(lines: &'a Lines, accepted: &'a [u64]) -> Self {
+        let mut seen = Vec::from_iter(accepted.iter().map(|count| vec![false; *count as usize]));
+        // The kill can come between a thread's log call and its count.
+        Run::Killed.threads().for_each(|thread| seen[thread].push(false));
+
+        Self { lines, accepted, seen, expected: Vec::new(), comparison: Comparison::default() }
+    }
+
+    fn check(&mut self, line: &[u8]) {
+        self.comparison.read += 1;
+        match self.entry_of(line) {
+            Some(true) => self.comparison.duplicated += 1,
+            Some(is_seen) => *is_seen = true,
+            None => self.comparison.corrupted += 1,
+        }
+    }
+
+    /// Returns `None` unless a thread has logged exactly this line.
+    fn entry_of(&mut self, line: &[u8]) -> Option<&mut bool> {
+        let (thread, number) = lines::id_of(line)?;
+        let entry = self.seen.get_mut(thread)?.get_mut(number as usize)?;
+        self.lines.write(thread, number, &mut self.expected);
+        (line == self.expected).then_some(entry)
+    }
+
+    fn finish(mut self) -> Comparison {
+        for (seen, count) in self.seen.iter().zip(self.accepted) {
+            let (counted, uncounted) = seen.split_at(*count as usize);
+            self.comparison.accepted += count;
+            self.comparison.missing += counted.iter().filter(|is_seen| !**is_seen).count() as u64;
+            self.comparison.uncounted += u64::from(uncounted == [true]);
+        }
+        self.comparison
+    }
 }
 
 #[cfg(test)]
@@ -98,15 +126,34 @@ mod tests {
     use super::*;
 
     #[test]
-    fn marks_are_found_behind_any_text() {
-        for (line, expected) in [
-            ("GET / 200 id=3-17", Some((3, 17))),
-            ("{\"day\":\"2026-11-20\",\"id\":\"0-5\"}", Some((0, 5))),
-            ("id=3-", None),
-            ("17", None),
-            ("", None),
-        ] {
-            assert_eq!(parse_mark(line.as_bytes()), expected, "{line}");
-        }
+    fn the_comparison_finds_each_kind_of_fault() {
+        let lines = Lines::generate();
+        let line = |thread, number| {
+            let mut line = Vec::new();
+            lines.write(thread, number, &mut line);
+            line
+        };
+        let (killed, successor) = (Run::Killed.threads().start, Run::Successor.threads().start);
+        let mut accepted = [0; THREADS];
+        (accepted[killed], accepted[successor]) = (3, 1);
+        let mut changed = line(killed, 2);
+        changed[0] ^= 1;
+
+        let mut checklist = Checklist::new(&lines, &accepted);
+        let valid = [line(killed, 0), line(killed, 0), line(killed, 3), line(successor, 0)];
+        let invalid = [changed, line(killed, 4), line(successor, 1), b"no ID".to_vec()];
+        valid.iter().chain(&invalid).for_each(|line| checklist.check(line));
+
+        assert_eq!(
+            checklist.finish(),
+            Comparison {
+                accepted: 4,
+                read: 8,
+                uncounted: 1,
+                missing: 2,
+                duplicated: 1,
+                corrupted: 4
+            }
+        );
     }
 }

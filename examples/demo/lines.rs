@@ -1,12 +1,25 @@
-//! Provides the lines that the demo logs: either synthetic web access, JSON and Java log lines, or
-//! lines read from files.
+//! The lines that the demo logs: those of the user's files, or generated web, JSON and Java lines.
 //!
-//! Every line ends with `id=THREAD-NUMBER` or a JSON field of that name.
+//! Each thread repeats them, and appends ` id=THREAD-NUMBER`. A line therefore follows from its ID,
+//! and the comparison needs no copy of it.
 
-use std::error::Error;
-use std::io::Write;
+use std::fs::{self, File};
+use std::io::{self, Read};
+use std::path::Path;
 
+use fastrand::Rng;
 use logdrive::clock::UtcMillis;
+
+use crate::{Result, service};
+
+/// How much is read of all files together.
+const INPUT_BYTES_MAX: u64 = 16 << 20;
+/// Far more than the codec's window holds, so that repeating them does not help the compression.
+const GENERATED_LINES: i64 = 30_000;
+/// The limits of a line of weight 1, before and after compression.
+const USUAL_BYTES: usize = 256;
+const USUAL_COMPRESSED_BYTES: usize = 40;
+const FILE_NAME: &str = "lines";
 
 const PATHS: [&str; 6] = [
     "/",
@@ -23,115 +36,112 @@ const AGENTS: [&str; 3] = [
 ];
 const STATUSES: [u16; 8] = [200, 200, 200, 200, 200, 304, 404, 502];
 
-/// The demo's input, which all logging threads share.
 pub struct Lines {
-    /// The lines of the input files. Empty if the lines are synthetic.
-    from_files: Vec<Vec<u8>>,
-    description: String,
+    all: Vec<Vec<u8>>,
+    weight: u64,
 }
 
 impl Lines {
-    /// Reads the lines of `files`. If `files` is empty, synthetic lines are used instead.
-    pub fn of(files: &[String]) -> Result<Self, Box<dyn Error>> {
-        let mut from_files = Vec::new();
-        for file in files {
-            let bytes = std::fs::read(file).map_err(|error| format!("{file}: {error}"))?;
-            let mut lines: Vec<_> =
-                bytes.split(|byte| *byte == b'\n').map(<[u8]>::to_vec).collect();
-            // A trailing newline does not start another line.
-            lines.pop_if(|line| line.is_empty());
-            from_files.append(&mut lines);
+    pub fn generate() -> Self {
+        let mut random = Rng::with_seed(1);
+        let lines = (0..GENERATED_LINES).map(|number| generated_line(number, &mut random));
+        Self::of(Vec::from_iter(lines.map(String::into_bytes)))
+    }
+
+    /// Reads the start of each file.
+    pub fn read(files: &[String]) -> Result<Self> {
+        let bytes_max = INPUT_BYTES_MAX / files.len() as u64;
+        let mut all = Vec::new();
+        for path in files {
+            let mut text = Vec::new();
+            let read =
+                File::open(path).and_then(|file| file.take(bytes_max).read_to_end(&mut text));
+            read.map_err(|error| format!("{path}: {error}"))?;
+            all.extend(split(&text));
         }
-        let description = match (files, from_files.len()) {
-            ([], _) => "made-up web, JSON and Java lines".to_owned(),
-            (_, 0) => return Err("the files hold no line".into()),
-            (_, count) => format!("{count} lines of {} files, repeated", files.len()),
-        };
-        Ok(Self { from_files, description })
+
+        if all.is_empty() {
+            return Err("the files have no lines".into());
+        }
+        Ok(Self::of(all))
     }
 
-    /// Returns a description of the input for display.
-    pub fn description(&self) -> &str {
-        &self.description
+    /// Passes the lines to the service, because the user's files may change meanwhile.
+    pub fn save(&self, dir: &Path) -> io::Result<()> {
+        fs::write(dir.join(FILE_NAME), self.all.join(&b'\n'))
     }
 
-    /// Returns a line generator for the thread with this index.
-    pub fn source(&self, thread: u32) -> Source<'_> {
-        let (time, line) = (UtcMillis(0).to_string(), Vec::new());
-        Source { lines: self, thread, time, random: u64::from(thread), line }
+    pub fn load(dir: &Path) -> io::Result<Self> {
+        let text = fs::read(dir.join(FILE_NAME))?;
+        Ok(Self::of(Vec::from_iter(split(&text))))
+    }
+
+    fn of(all: Vec<Vec<u8>>) -> Self {
+        let text = all.concat();
+        let by_length = text.len().div_ceil(all.len() * USUAL_BYTES);
+        let compressed = lz4_flex::compress(&text);
+        let by_compression = compressed.len().div_ceil(all.len() * USUAL_COMPRESSED_BYTES);
+        Self { all, weight: by_length.max(by_compression) as u64 }
+    }
+
+    pub fn count(&self) -> usize {
+        self.all.len()
+    }
+
+    /// Returns how many usual lines one of these counts as. The demo logs fewer lines if they are
+    /// long or compress badly, and so needs no more time, memory or disk.
+    pub fn weight(&self) -> u64 {
+        self.weight
+    }
+
+    /// Replaces `line` with the thread's line of this number.
+    pub fn write(&self, thread: usize, number: u64, line: &mut Vec<u8>) {
+        // Threads that logged the same lines together would compress unrealistically well.
+        let start = thread * self.all.len() / service::THREADS;
+        line.clone_from(&self.all[(start + number as usize) % self.all.len()]);
+
+        // `write!` would take longer than the log call.
+        let mut digits = itoa::Buffer::new();
+        line.extend_from_slice(b" id=");
+        line.extend_from_slice(digits.format(thread).as_bytes());
+        line.push(b'-');
+        line.extend_from_slice(digits.format(number).as_bytes());
     }
 }
 
-/// Generates the lines of one thread, without allocating for each line.
-pub struct Source<'a> {
-    lines: &'a Lines,
-    thread: u32,
-    time: String,
-    random: u64,
-    line: Vec<u8>,
+/// Returns the thread and the number with which a line ends.
+pub fn id_of(line: &[u8]) -> Option<(usize, u64)> {
+    let id = line.rsplit(|byte| *byte == b'=').next()?;
+    let (thread, number) = std::str::from_utf8(id).ok()?.split_once('-')?;
+    Some((thread.parse().ok()?, number.parse().ok()?))
 }
 
-impl Source<'_> {
-    /// Sets the timestamp of subsequent synthetic lines, in nanoseconds since the Unix epoch.
-    pub fn set_time(&mut self, wall_nanos: u64) {
-        self.time = UtcMillis((wall_nanos / 1_000_000).cast_signed()).to_string();
-    }
+fn split(text: &[u8]) -> impl Iterator<Item = Vec<u8>> {
+    text.split(|byte| *byte == b'\n').filter(|line| !line.is_empty()).map(<[u8]>::to_vec)
+}
 
-    /// Returns the thread's next line, with `number` in its ID.
-    pub fn next_line(&mut self, number: u64) -> &[u8] {
-        self.line.clear();
-        if self.lines.from_files.is_empty() {
-            self.make_up(number);
-        } else {
-            let at = (number + u64::from(self.thread)) % self.lines.from_files.len() as u64;
-            self.line.extend_from_slice(&self.lines.from_files[at as usize]);
-            let thread = self.thread;
-            write!(self.line, " id={thread}-{number}").expect("writing into a vector cannot fail");
+fn generated_line(number: i64, random: &mut Rng) -> String {
+    let time = UtcMillis(1_800_000_000_000 + number);
+    let (order, millis) = (random.u32(..1_000_000), random.u32(3..900));
+    match random.u8(..3) {
+        0 => {
+            let host = random.u8(..);
+            let path = PATHS[random.usize(..PATHS.len())];
+            let status = STATUSES[random.usize(..STATUSES.len())];
+            let agent = AGENTS[random.usize(..AGENTS.len())];
+            format!(
+                "203.0.113.{host} - - [{time}] \"GET {path} HTTP/1.1\" {status} {order} \"-\" \
+                 \"{agent}\" rt=0.{millis:03}"
+            )
         }
-        &self.line
-    }
-
-    fn make_up(&mut self, number: u64) {
-        let (thread, order, millis) = (self.thread, self.pick(1_000_000), self.pick(900) + 3);
-        let kind = self.pick(3);
-        let written = match kind {
-            0 => {
-                let (a, b) = (self.pick(256), self.pick(256));
-                let (path, agent) = (PATHS[self.pick(6) as usize], AGENTS[self.pick(3) as usize]);
-                let status = STATUSES[self.pick(8) as usize];
-                let time = &self.time;
-                write!(
-                    self.line,
-                    "203.0.{a}.{b} - - [{time}] \"GET {path} HTTP/1.1\" {status} {order} \"-\" \
-                     \"{agent}\" rt=0.{millis:03} id={thread}-{number}"
-                )
-            }
-            1 => {
-                let (time, user) = (&self.time, order % 40_000);
-                write!(
-                    self.line,
-                    "{{\"ts\":\"{time}\",\"level\":\"info\",\"service\":\"checkout\",\
-                     \"msg\":\"order placed\",\"order\":{order},\"user\":\"u{user}\",\
-                     \"duration_ms\":{millis},\"id\":\"{thread}-{number}\"}}"
-                )
-            }
-            _java => {
-                let time = &self.time;
-                write!(
-                    self.line,
-                    "{time} INFO  [http-nio-8080-exec-{thread}] c.e.shop.payment.PaymentService : \
-                     payment for order {order} authorised in {millis} ms id={thread}-{number}"
-                )
-            }
-        };
-        written.expect("writing into a vector cannot fail");
-    }
-
-    /// Returns a pseudorandom number below `bound`, using splitmix64 (Steele, Lea and Flood 2014).
-    fn pick(&mut self, bound: u64) -> u64 {
-        self.random = self.random.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mixed = (self.random ^ (self.random >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        let mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        (mixed ^ (mixed >> 31)) % bound
+        1 => format!(
+            "{{\"ts\":\"{time}\",\"level\":\"info\",\"service\":\"checkout\",\
+             \"msg\":\"order placed\",\"order\":{order},\"duration_ms\":{millis}}}"
+        ),
+        _java => format!(
+            "{time} INFO  [http-nio-8080-exec-{}] c.e.shop.payment.PaymentService : \
+             payment for order {order} authorised in {millis} ms",
+            random.u8(1..=10)
+        ),
     }
 }

@@ -1,17 +1,25 @@
-//! `make demo`: eight threads log to three receivers, one of which is killed with SIGKILL and
-//! restarted in the middle; then every line is read back from the receivers' files and compared
-//! with what was logged. It ends with the verdict that `logdrive verify` gives for that period.
+//! `make demo`: a service with eight threads logs to three receivers, each a process of its own.
 //!
-//! If files are given as arguments, the threads log their lines repeatedly. Otherwise they log
-//! synthetic web, JSON and Java log lines. The demo runs for about 20 seconds at a steady rate, and
-//! exits with status 0 only if no line is refused, missing, duplicated or corrupted.
+//! 1. The service logs as fast as it can.
+//! 2. One receiver is killed and returns.
+//! 3. All receivers are killed, and the service goes on logging.
+//! 4. The service is killed during that outage, and its successor delivers the backlog.
+//!
+//! Then every line is read back from the receivers' files and compared with what was logged. The
+//! demo exits with status 0 only if none is missing, duplicated or corrupted, and `logdrive verify`
+//! agrees. The arguments are log files whose lines it uses, instead of generated ones.
+//!
+//! To see how a program uses logdrive, read `service.rs`. This file only directs the processes.
 
 mod account;
+mod child;
 mod lines;
 mod receivers;
+mod report;
 mod screen;
+mod service;
 
-use std::error::Error;
+use std::path::Path;
 use std::process::ExitCode;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -19,160 +27,184 @@ use std::time::Duration;
 
 use logdrive::clock::Clock;
 use logdrive::internals::verification;
-use logdrive::{Client, Config, Severity};
+use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
+use tempfile::TempDir;
 
-use crate::account::Logged;
+use crate::account::Tally;
+use crate::child::Child;
 use crate::lines::Lines;
 use crate::receivers::Receivers;
-use crate::screen::Screen;
+use crate::screen::Sample;
+use crate::service::Run;
 
-const THREADS: u32 = 8;
-/// Lines that each thread logs per second. `make demo` uses the unoptimised build of the tests.
-const RATE: u64 = if cfg!(debug_assertions) { 5_000 } else { 20_000 };
-/// The number of lines that a thread logs between sleeps.
-const BURST: u64 = 50;
-const RUN: Duration = Duration::from_secs(16);
-const KILL_AT: Duration = Duration::from_secs(5);
-const RESTART_AT: Duration = Duration::from_secs(9);
-/// How long the final flush waits for all records to be acknowledged.
-const FLUSH_DEADLINE: Duration = Duration::from_secs(20);
-const TICK: Duration = Duration::from_millis(50);
+type Result<T> = std::result::Result<T, Box<dyn std::error::Error + Send + Sync>>;
+
+/// The time that one row of the table covers.
+const ROW: Duration = Duration::from_secs(1);
+/// How many rows the successor may take for the backlog. It only guards against a hang.
+const RECOVERY_ROWS_MAX: u32 = 120;
 
 fn main() -> ExitCode {
-    let arguments: Vec<String> = std::env::args().skip(1).collect();
+    let arguments = Vec::from_iter(std::env::args().skip(1));
     let outcome = match arguments.as_slice() {
-        [word, address, dir] if word == receivers::CHILD => {
-            receivers::run_child(address, dir).map(|()| true)
+        [role, address, dir] if role == receivers::ROLE => receivers::run(address, Path::new(dir)),
+        [role, url, dir, rings, run] if role == service::ROLE => {
+            service::run(url, Path::new(dir), rings, run)
         }
         files => demo(files),
     };
-    match outcome {
-        Ok(true) => ExitCode::SUCCESS,
-        Ok(false) => ExitCode::from(1),
-        Err(error) => {
-            eprintln!("demo: {error}");
-            ExitCode::from(2)
-        }
+
+    if let Err(error) = outcome {
+        eprintln!("demo: {error}");
+        return ExitCode::FAILURE;
     }
+    ExitCode::SUCCESS
 }
 
-fn demo(files: &[String]) -> Result<bool, Box<dyn Error>> {
-    let lines = Lines::of(files)?;
-    let is_stopping = Arc::new(AtomicBool::new(false));
-    for signal in [signal_hook::consts::SIGINT, signal_hook::consts::SIGTERM] {
-        signal_hook::flag::register(signal, is_stopping.clone())?;
+fn demo(files: &[String]) -> Result<()> {
+    let lines = if files.is_empty() { Lines::generate() } else { Lines::read(files)? };
+    screen::title(&lines, files.len());
+    let mut demo = Demo::new(lines)?;
+
+    screen::heading("1. Full speed: each thread logs as fast as it can");
+    let mut service = demo.start_service(Run::FullSpeed)?;
+    let after = demo.sample(&mut service.child)?;
+    screen::speed(&service.last, &after);
+    service.child.stop()?;
+
+    screen::heading("2. Rebinding: at a steady rate, the receivers share the load");
+    screen::columns();
+    let mut service = demo.start_service(Run::Killed)?;
+    demo.watch(&mut service, 2)?;
+    demo.receivers.kill(2);
+    screen::event("kill -9 of receiver 3");
+    demo.watch(&mut service, 2)?;
+    demo.receivers.restart()?;
+    screen::event("receiver 3 returns");
+    demo.watch(&mut service, 3)?;
+
+    screen::heading("3. The spool: without any receiver, log calls still succeed");
+    screen::columns();
+    (0..receivers::COUNT).for_each(|index| demo.receivers.kill(index));
+    screen::event("kill -9 of all receivers");
+    demo.watch(&mut service, 4)?;
+
+    screen::heading("4. A crash: the spool outlives the service");
+    screen::columns();
+    drop(service);
+    screen::event("kill -9 of the service; its successor finds the backlog");
+    let mut successor = demo.start_service(Run::Successor)?;
+    demo.watch(&mut successor, 1)?;
+    demo.receivers.restart()?;
+    screen::event("all receivers return");
+    demo.watch_recovery(&mut successor)?;
+    successor.child.stop()?;
+
+    screen::heading("Every line is read back from the receivers' files, and compared");
+    demo.verify()
+}
+
+/// A running service, and its state at the end of the last row.
+struct Service {
+    child: Child,
+    last: Sample,
+}
+
+/// The fields are dropped in order, so the receivers end before their files are deleted.
+struct Demo {
+    lines: Lines,
+    tally: Tally,
+    receivers: Receivers,
+    dir: TempDir,
+    rings: TempDir,
+    clock: Clock,
+    start_ms: i64,
+    is_interrupted: Arc<AtomicBool>,
+}
+
+impl Demo {
+    fn new(lines: Lines) -> Result<Self> {
+        // The default action would leave the temporary directories behind.
+        let is_interrupted = Arc::new(AtomicBool::new(false));
+        for signal in [SIGHUP, SIGINT, SIGTERM] {
+            signal_hook::flag::register(signal, is_interrupted.clone())?;
+        }
+
+        // Rings and spool belong in shared memory, as by default. macOS has no such directory.
+        let rings = tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir())?;
+        let dir = tempfile::tempdir()?;
+        lines.save(dir.path())?;
+        let tally = Tally::open(dir.path())?;
+        let receivers = Receivers::start(dir.path())?;
+
+        let clock = Clock::start();
+        let start_ms = wall_ms(clock);
+        Ok(Self { lines, tally, receivers, dir, rings, clock, start_ms, is_interrupted })
     }
-    let mut receivers = Receivers::start()?;
-    let (client, _rings) = open(&receivers)?;
-    let clock = Clock::start();
-    let mut screen = Screen::new(lines.description());
-    let start = clock.moment();
-    let since_ms = wall_ms(clock);
-    let logged = std::thread::scope(|scope| -> Result<Vec<Logged>, Box<dyn Error>> {
-        let threads: Vec<_> = (0..THREADS)
-            .map(|thread| {
-                let (client, lines, is_stopping) = (&client, &lines, &*is_stopping);
-                scope.spawn(move || log_lines(thread, client, lines, clock, is_stopping))
-            })
-            .collect();
-        let watched = watch(&mut screen, &mut receivers, &client, clock, &is_stopping);
-        // Stop the threads even if `watch` failed: they must exit before its error is returned.
-        is_stopping.store(true, Ordering::Relaxed);
-        let logged = threads.into_iter().map(|thread| thread.join().expect("it does not panic"));
-        let logged = logged.collect();
-        watched.map(|()| logged)
-    })?;
-    let until_ms = wall_ms(clock);
-    // Ctrl-C may have come while the third receiver was down.
-    receivers.restart()?;
-    let is_flushed = client.flush(FLUSH_DEADLINE).is_ok();
-    let stats = client.stats();
-    screen.show(&stats, &receivers, clock.moment().since(start), true);
-    let closed = client.close(Duration::from_secs(5));
-    let line = verification::of_period(&receivers.url(), since_ms..until_ms)?.unwrap_or_default();
-    let dirs = receivers.stop()?;
-    if !is_flushed || closed.is_err() {
-        println!("  not everything was acknowledged within {FLUSH_DEADLINE:?}");
+
+    fn start_service(&self, run: Run) -> Result<Service> {
+        let (url, run) = (self.receivers.url(), (run as usize).to_string());
+        let (dir, rings) = (self.dir.path().as_os_str(), self.rings.path().as_os_str());
+        let arguments = [service::ROLE.as_ref(), url.as_ref(), dir, rings, run.as_ref()];
+
+        let mut child = Child::start("the service", &arguments)?;
+        let last = self.sample(&mut child)?;
+        Ok(Service { child, last })
     }
-    let verdict = account::compare(&logged, &dirs)?;
-    screen.verdict(&verdict, &stats);
-    println!("\n  The verdict of `logdrive verify`, over the network:\n  {line}");
-    Ok(verdict.is_clean() && stats.refused_total() == 0 && line.starts_with("complete"))
+
+    /// Asks the service for a report. At full speed, the second one comes when it has finished.
+    fn sample(&self, service: &mut Child) -> Result<Sample> {
+        // Relaxed: the flag protects no data.
+        if self.is_interrupted.load(Ordering::Relaxed) {
+            return Err("interrupted".into());
+        }
+
+        service.write_line()?;
+        let report = service.read_line()?.parse()?;
+        let time = Duration::from_nanos(self.clock.moment().0);
+        let logged = self.tally.all()?.iter().sum();
+        Ok(Sample { time, logged, report })
+    }
+
+    /// Prints this many rows of the table.
+    fn watch(&self, service: &mut Service, rows: u32) -> Result<()> {
+        for _ in 0..rows {
+            std::thread::sleep(ROW);
+            let next = self.sample(&mut service.child)?;
+            screen::row(&service.last, &next, self.receivers.are_running());
+            service.last = next;
+        }
+        Ok(())
+    }
+
+    /// Prints rows until the killed service's backlog is delivered.
+    fn watch_recovery(&self, successor: &mut Service) -> Result<()> {
+        for _ in 0..RECOVERY_ROWS_MAX {
+            self.watch(successor, 1)?;
+            if successor.last.report.has_recovered {
+                return Ok(());
+            }
+        }
+        Err("the successor has not delivered the backlog".into())
+    }
+
+    fn verify(&self) -> Result<()> {
+        let comparison = account::compare(&self.lines, &self.tally.all()?, &self.receivers.dirs())?;
+        screen::comparison(&comparison);
+
+        let period_ms = self.start_ms..wall_ms(self.clock);
+        let verdict = verification::of_period(&self.receivers.url(), period_ms);
+        let verdict = verdict.map_err(|error| error.to_string())?.unwrap_or_default();
+        screen::heading("The verdict of `logdrive verify`, over the network");
+        screen::verdict(&verdict);
+
+        if !comparison.is_clean() || !verdict.starts_with("complete") {
+            return Err("the receivers do not have exactly what was logged".into());
+        }
+        Ok(())
+    }
 }
 
 fn wall_ms(clock: Clock) -> i64 {
     (clock.wall_nanos() / 1_000_000).cast_signed()
-}
-
-/// Opens a client that sends to all three receivers. Also returns the temporary directory that
-/// holds its rings and spool.
-fn open(receivers: &Receivers) -> Result<(Client, tempfile::TempDir), Box<dyn Error>> {
-    // Prefer tmpfs, because a log call must never wait for a disk.
-    let shared_memory = std::path::Path::new("/dev/shm");
-    let rings = tempfile::tempdir_in(shared_memory).or_else(|_| tempfile::tempdir())?;
-    let mut config = Config::new();
-    config.set("url", &receivers.url())?;
-    config.set("ring.dir", &rings.path().to_string_lossy())?;
-    // On a busy machine the threads then slow down, instead of having lines refused or dropped.
-    config.set("spool.full", "block")?;
-    config.set("ring.full", "block")?;
-    config.set("ring.full_deadline", "10s")?;
-    Ok((Client::start(&config)?, rings))
-}
-
-/// Logs `RATE` lines per second until `RUN` has elapsed or `is_stopping` is set. Returns the hashes
-/// of the accepted lines.
-fn log_lines(
-    thread: u32,
-    client: &Client,
-    lines: &Lines,
-    clock: Clock,
-    is_stopping: &AtomicBool,
-) -> Logged {
-    let mut logged = Logged::default();
-    let mut source = lines.source(thread);
-    let start = clock.moment();
-    while clock.moment().since(start) < RUN && !is_stopping.load(Ordering::Relaxed) {
-        source.set_time(clock.wall_nanos());
-        for _ in 0..BURST {
-            let line = source.next_line(logged.count());
-            // A refused line is not counted as logged. The final summary reports refusals.
-            if client.log(Severity::Info, line).is_ok() {
-                logged.add(line);
-            }
-        }
-        let due = start.after(Duration::from_nanos(1_000_000_000 / RATE * logged.count()));
-        std::thread::sleep(due.since(clock.moment()));
-    }
-    logged
-}
-
-/// Displays progress until the run ends, and kills and restarts the third receiver on schedule.
-fn watch(
-    screen: &mut Screen,
-    receivers: &mut Receivers,
-    client: &Client,
-    clock: Clock,
-    is_stopping: &AtomicBool,
-) -> Result<(), Box<dyn Error>> {
-    let start = clock.moment();
-    let (mut is_killed, mut is_restarted) = (false, false);
-    loop {
-        let elapsed = clock.moment().since(start);
-        if elapsed >= RUN || is_stopping.load(Ordering::Relaxed) {
-            return Ok(());
-        }
-        if elapsed >= KILL_AT && !is_killed {
-            is_killed = true;
-            receivers.kill()?;
-            screen.event(elapsed, "receiver 3 killed with SIGKILL; the other two take its share");
-        }
-        if elapsed >= RESTART_AT && !is_restarted {
-            is_restarted = true;
-            receivers.restart()?;
-            screen.event(elapsed, "receiver 3 restarted on the same port and directory");
-        }
-        screen.show(&client.stats(), receivers, elapsed, false);
-        std::thread::sleep(TICK);
-    }
 }

@@ -1,213 +1,127 @@
-//! Displays the demo's progress: as a table that is redrawn in place on a terminal, and as periodic
-//! status lines otherwise.
+//! Everything that the demo prints. It only appends lines of at most 100 columns, so a terminal and
+//! a log show the same.
 
-use std::fmt::Write as _;
-use std::io;
-use std::io::{IsTerminal, Write as _};
 use std::time::Duration;
 
-use logdrive::Snapshot;
+use crate::account::Comparison;
+use crate::lines::Lines;
+use crate::report::Report;
+use crate::{receivers, service};
 
-use crate::account::Verdict;
-use crate::receivers::Receivers;
-use crate::{RATE, THREADS};
+/// The width of a receiver's bar when it has all of the load.
+const BAR_COLUMNS: usize = 12;
+const TEXT_COLUMNS_MAX: usize = 96;
 
-/// The interval between updates: `REDRAW` on a terminal, and `REPRINT` otherwise.
-const REDRAW: Duration = Duration::from_millis(200);
-const REPRINT: Duration = Duration::from_secs(2);
-/// The period over which the displayed delivery rate is averaged.
-const RATE_WINDOW: Duration = Duration::from_secs(1);
-const BAR_CELLS: f64 = 30.0;
-
-/// The progress display on standard output, which may be a terminal, a file or a pipe.
-pub struct Screen {
-    is_terminal: bool,
-    /// The height of the last table drawn. The cursor moves up this many lines to redraw it.
-    drawn_lines: usize,
-    drawn_at: Option<Duration>,
-    rate: f64,
-    rate_from: (Duration, u64),
-    events: Vec<String>,
+/// The state at one time. Rates and shares are the differences between two samples.
+pub struct Sample {
+    pub time: Duration,
+    /// The log calls that have succeeded, by the demo's own count.
+    pub logged: u64,
+    pub report: Report,
 }
 
-impl Screen {
-    pub fn new(lines: &str) -> Self {
-        let rate = grouped(u64::from(THREADS) * RATE);
-        println!("logdrive demo: {THREADS} threads, {rate} lines/s, 3 receivers; {lines}");
-        if cfg!(debug_assertions) {
-            println!("This is a debug build at a fixed rate. For speed, see docs/performance.md.");
-        }
-        println!();
+pub fn title(lines: &Lines, files: usize) {
+    let (threads, receivers) = (service::THREADS, receivers::COUNT);
+    println!("\nlogdrive demo: a service with {threads} threads logs to {receivers} receivers");
 
-        Self {
-            is_terminal: io::stdout().is_terminal(),
-            drawn_lines: 0,
-            drawn_at: None,
-            rate: 0.0,
-            rate_from: (Duration::ZERO, 0),
-            events: Vec::new(),
-        }
+    let count = grouped(lines.count() as u64);
+    match files {
+        0 => println!("It repeats {count} generated lines. FILES=\"...\" selects your own."),
+        1 => println!("It repeats {count} lines of your file."),
+        _ => println!("It repeats {count} lines of your {files} files."),
     }
-
-    /// Reports an event, such as a receiver restart, with the time since the demo started.
-    pub fn event(&mut self, elapsed: Duration, text: &str) {
-        let line = format!("{:>5.1} s  {text}", elapsed.as_secs_f64());
-        if !self.is_terminal {
-            println!("{line}");
-        }
-        self.events.push(line);
-    }
-
-    /// Displays the statistics if an update is due, or unconditionally if `last` is true.
-    pub fn show(&mut self, stats: &Snapshot, receivers: &Receivers, elapsed: Duration, last: bool) {
-        let pause = if self.is_terminal { REDRAW } else { REPRINT };
-        if !last && self.drawn_at.is_some_and(|at| elapsed.saturating_sub(at) < pause) {
-            return;
-        }
-        self.drawn_at = Some(elapsed);
-        self.measure_rate(stats, elapsed);
-        if !self.is_terminal {
-            println!("{}", self.line(stats, elapsed));
-            return;
-        }
-        let table = self.table(stats, receivers, elapsed);
-        let mut screen = String::new();
-        if self.drawn_lines > 0 {
-            let _infallible = write!(screen, "\x1b[{}A", self.drawn_lines);
-        }
-        for line in table.lines() {
-            let _infallible = writeln!(screen, "{line}\x1b[K");
-        }
-        self.drawn_lines = table.lines().count();
-        let mut out = io::stdout().lock();
-        // Ignore a closed terminal: the exit status still reports the demo's result.
-        let _gone = out.write_all(screen.as_bytes()).and_then(|()| out.flush());
-    }
-
-    fn measure_rate(&mut self, stats: &Snapshot, elapsed: Duration) {
-        let (from, delivered) = self.rate_from;
-        let window = elapsed.saturating_sub(from);
-        if window >= RATE_WINDOW {
-            let more = stats.sender.delivered.saturating_sub(delivered);
-            self.rate = more as f64 / window.as_secs_f64();
-            self.rate_from = (elapsed, stats.sender.delivered);
-        }
-    }
-
-    fn line(&self, stats: &Snapshot, elapsed: Duration) -> String {
-        let shares: Vec<_> = stats
-            .sender
-            .receivers
-            .iter()
-            .map(|one| format!("{:.0} %", share(stats, one.records)))
-            .collect();
-        let shares = if shares.is_empty() { "-".to_owned() } else { shares.join(" ") };
-        format!(
-            "{:>5.1} s  accepted {}, delivered {}, in spool {}, dropped {}, {}/s, shares {}, {} -> {}",
-            elapsed.as_secs_f64(),
-            grouped(stats.accepted),
-            grouped(stats.sender.delivered),
-            grouped(waiting(stats)),
-            grouped(stats.lost_total()),
-            grouped(self.rate as u64),
-            shares,
-            bytes(stats.bytes_in),
-            bytes(stats.bytes_sealed),
-        )
-    }
-
-    fn table(&self, stats: &Snapshot, receivers: &Receivers, elapsed: Duration) -> String {
-        let sender = &stats.sender;
-        let ratio = stats.bytes_in as f64 / stats.bytes_sealed.max(1) as f64;
-        let rows = [
-            (
-                "accepted",
-                grouped(stats.accepted),
-                "time",
-                format!("{:.1} s", elapsed.as_secs_f64()),
-            ),
-            (
-                "delivered",
-                grouped(sender.delivered),
-                "rate",
-                format!("{}/s", grouped(self.rate as u64)),
-            ),
-            ("in spool", grouped(waiting(stats)), "before compression", bytes(stats.bytes_in)),
-            (
-                "dropped",
-                grouped(stats.lost_total()),
-                "after",
-                format!("{} ({ratio:.1} x)", bytes(stats.bytes_sealed)),
-            ),
-        ];
-        let mut table = String::new();
-        for (left, value, right, other) in rows {
-            let _infallible = writeln!(table, "  {left:<10} {value:>12}     {right:<18}  {other}");
-        }
-        let _infallible =
-            writeln!(table, "\n  {:<24} {:<9} {:>12}   share", "receiver", "state", "records");
-        for (number, (address, is_running)) in (1..).zip(receivers.states()) {
-            let name = address.to_string();
-            let known = sender.receivers.iter().find(|one| one.address == name);
-            let state = match (is_running, known.is_some_and(|one| one.is_connected)) {
-                (false, _) => "killed",
-                (true, true) => "connected",
-                (true, false) => "waiting",
-            };
-            let records = known.map_or(0, |one| one.records);
-            let share = share(stats, records);
-            let bar = "#".repeat((share / 100.0 * BAR_CELLS).round() as usize);
-            let name = format!("{number}  {name}");
-            let _infallible = writeln!(
-                table,
-                "  {name:<24} {state:<9} {:>12}  {share:>4.1} %  {bar}",
-                grouped(records)
-            );
-        }
-        table.push('\n');
-        for event in &self.events {
-            let _infallible = writeln!(table, "  {event}");
-        }
-        table
-    }
-
-    /// Prints the result of comparing the logged lines with the received ones.
-    pub fn verdict(&self, verdict: &Verdict, stats: &Snapshot) {
-        let Verdict { logged, read, missing, duplicated, corrupted } = verdict;
-        let refused = stats.refused_total();
-        println!("\n  logged     {:>12} lines", grouped(*logged));
-        println!("  read back  {:>12} lines from the files of the 3 receivers\n", grouped(*read));
-        if refused > 0 {
-            println!("  refused {refused} lines at the call: {:?}", stats.refused);
-        }
-        println!("  missing {missing}, duplicated {duplicated}, corrupted {corrupted}");
+    if cfg!(debug_assertions) {
+        println!("This is a debug build. `make demo` runs an optimised one.");
     }
 }
 
-/// Returns the number of accepted lines that are neither acknowledged nor dropped yet.
-fn waiting(stats: &Snapshot) -> u64 {
-    stats.accepted.saturating_sub(stats.sender.delivered + stats.lost_total())
+pub fn heading(text: &str) {
+    println!("\n{text}\n");
 }
 
-/// Returns `records` as a percentage of the records that all receivers have acknowledged.
-fn share(stats: &Snapshot, records: u64) -> f64 {
-    let total: u64 = stats.sender.receivers.iter().map(|one| one.records).sum();
-    100.0 * records as f64 / total.max(1) as f64
+pub fn event(text: &str) {
+    println!("   -- {text}");
+}
+
+pub fn speed(before: &Sample, after: &Sample) {
+    let seconds = (after.time - before.time).as_secs_f64();
+    let lines = after.logged - before.logged;
+    let cores = std::thread::available_parallelism().map_or(1, usize::from);
+    let cores = if cores == 1 { "1 core".to_owned() } else { format!("{cores} cores") };
+    println!("   {} lines logged and acknowledged in {seconds:.2} s, on {cores}", grouped(lines));
+
+    let Report { text_bytes, compressed_bytes, .. } = after.report;
+    let rate = per_second(lines, seconds);
+    let megabytes = text_bytes as f64 / 1e6 / seconds;
+    let ratio = text_bytes as f64 / compressed_bytes as f64;
+    println!("   {rate} lines/s, {megabytes:.0} MB/s, compressed {ratio:.1} to 1");
+}
+
+pub fn columns() {
+    let names = (1..=receivers::COUNT).map(|number| format!("receiver {number}"));
+    print_row(["time", "logged/s", "delivered/s", "backlog"].map(String::from), names);
+}
+
+/// Prints the rates and the receivers' shares in the interval between the two samples.
+pub fn row(before: &Sample, after: &Sample, are_running: [bool; receivers::COUNT]) {
+    let seconds = (after.time - before.time).as_secs_f64();
+    let acknowledged: [u64; receivers::COUNT] = std::array::from_fn(|index| {
+        after.report.acknowledged[index].saturating_sub(before.report.acknowledged[index])
+    });
+    let delivered: u64 = acknowledged.iter().sum();
+
+    let figures = [
+        format!("{:.0} s", after.time.as_secs_f64()),
+        per_second(after.logged.saturating_sub(before.logged), seconds),
+        per_second(delivered, seconds),
+        grouped(after.report.backlog),
+    ];
+    let shares = acknowledged.into_iter().zip(are_running).map(|(records, is_running)| {
+        let share = records as f64 / delivered.max(1) as f64;
+        let bar = "#".repeat((share * BAR_COLUMNS as f64).round() as usize);
+        format!("{:>3.0}% {}", share * 100.0, if is_running { &bar } else { "down" })
+    });
+    print_row(figures, shares);
+}
+
+fn print_row(figures: [String; 4], receivers: impl Iterator<Item = String>) {
+    let [time, logged, delivered, backlog] = figures;
+    let receivers = String::from_iter(receivers.map(|cell| format!("{cell:<18}")));
+    println!("   {time:>5} {logged:>10} {delivered:>12} {backlog:>9}   {}", receivers.trim_end());
+}
+
+pub fn comparison(comparison: &Comparison) {
+    let Comparison { accepted, read, uncounted, missing, duplicated, corrupted } = *comparison;
+    println!("   accepted  {:>10} lines, by the demo's own count", grouped(accepted));
+    if uncounted > 0 {
+        println!("   and       {uncounted:>10} that the kill kept it from counting");
+    }
+    println!("   read back {:>10} lines", grouped(read));
+    println!("   missing {missing}, duplicated {duplicated}, corrupted {corrupted}");
+}
+
+/// Prints each clause of the verdict on a line of its own, and wraps it if necessary.
+pub fn verdict(verdict: &str) {
+    for clause in verdict.split_inclusive("; ") {
+        let mut line = String::new();
+        for word in clause.split_inclusive(' ') {
+            if line.len() + word.len() > TEXT_COLUMNS_MAX {
+                println!("   {}", std::mem::take(&mut line).trim_end());
+            }
+            line.push_str(word);
+        }
+        println!("   {}", line.trim_end());
+    }
+}
+
+fn per_second(count: u64, seconds: f64) -> String {
+    grouped((count as f64 / seconds).round() as u64)
 }
 
 /// Formats a number with thousands separators, as in 1,234,567.
 fn grouped(number: u64) -> String {
-    let digits = number.to_string();
-    let mut text = String::new();
-    for (place, digit) in digits.chars().enumerate() {
-        if place > 0 && (digits.len() - place).is_multiple_of(3) {
-            text.push(',');
-        }
-        text.push(digit);
+    if number < 1000 {
+        return number.to_string();
     }
-    text
-}
-
-fn bytes(count: u64) -> String {
-    format!("{:.1} MiB", count as f64 / (1 << 20) as f64)
+    format!("{},{:03}", grouped(number / 1000), number % 1000)
 }

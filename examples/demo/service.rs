@@ -1,0 +1,162 @@
+//! The program that logs. It answers each line of standard input with a [`Report`], and closes its
+//! client at the end of the input.
+
+use std::io;
+use std::ops::Range;
+use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use logdrive::clock::Clock;
+use logdrive::{Client, Config, Severity};
+
+use crate::Result;
+use crate::account::Tally;
+use crate::lines::Lines;
+use crate::report::Report;
+
+/// The first argument that makes this executable run as the service.
+pub const ROLE: &str = "--as-service";
+pub const THREADS: usize = 8;
+
+/// The demo runs the service three times.
+#[derive(Clone, Copy, PartialEq)]
+pub enum Run {
+    FullSpeed,
+    /// It logs at a steady rate. The balancer of the first run would still even out that burst.
+    Killed,
+    Successor,
+}
+
+impl Run {
+    pub const ALL: [Self; 3] = [Self::FullSpeed, Self::Killed, Self::Successor];
+
+    /// Returns the numbers of the run's threads, which no other run uses.
+    pub fn threads(self) -> Range<usize> {
+        let first = self as usize * THREADS;
+        first..first + THREADS
+    }
+}
+
+/// The lines of each thread at full speed. This bounds the receivers' files.
+const FULL_SPEED_LINES: u64 = 500_000;
+/// The time between two lines of a thread at the steady rate.
+const STEADY_INTERVAL_MICROS: u64 = 400;
+const STEADY_SLEEP: Duration = Duration::from_millis(5);
+/// It only guards against a hang.
+const DEADLINE: Duration = Duration::from_secs(120);
+
+fn open(url: &str, rings: &str) -> Result<Client> {
+    let mut config = Config::from_url(url)?;
+    // A process delivers what dead processes of the same name have left in this directory.
+    config.set("name", "demo")?;
+    config.set("ring.dir", rings)?;
+
+    // Threads that outrun the receivers wait, instead of having lines refused or dropped.
+    config.set("ring.full", "block")?;
+    config.set("ring.full_deadline", "2m")?;
+    config.set("spool.full", "block")?;
+
+    // Smaller batches and quicker reconnects make each change visible within a second.
+    config.set("linger", "10ms")?;
+    config.set("backoff.max", "250ms")?;
+    // The demo shows each outage itself.
+    config.set("warnings", "false")?;
+    Ok(Client::start(&config)?)
+}
+
+pub fn run(url: &str, dir: &Path, rings: &str, run: &str) -> Result<()> {
+    let run = Run::ALL[run.parse::<usize>()?];
+    let service = Service {
+        client: open(url, rings)?,
+        lines: Lines::load(dir)?,
+        tally: Tally::open(dir)?,
+        is_stopping: AtomicBool::new(false),
+    };
+    let mut requests = io::stdin().lines().map_while(io::Result::ok);
+    let report = || println!("{}", Report::of(&service.client.stats(), url));
+
+    if run == Run::FullSpeed {
+        // The demo measures the time between these two reports.
+        requests.next();
+        report();
+        requests.next();
+        service.log_at_full_speed(run.threads())?;
+        report();
+    } else {
+        std::thread::scope(|scope| {
+            for thread in run.threads() {
+                let service = &service;
+                scope.spawn(move || exit_on_error(service.log_steadily(thread)));
+            }
+            requests.for_each(|_request| report());
+            // Relaxed: the flag protects no data.
+            service.is_stopping.store(true, Ordering::Relaxed);
+        });
+    }
+
+    service.client.close(DEADLINE)?;
+    Ok(())
+}
+
+/// A refused line fails the demo at once.
+fn exit_on_error(outcome: Result<()>) {
+    if let Err(error) = outcome {
+        eprintln!("demo: the service cannot log: {error}");
+        std::process::exit(1);
+    }
+}
+
+struct Service {
+    client: Client,
+    lines: Lines,
+    tally: Tally,
+    is_stopping: AtomicBool,
+}
+
+impl Service {
+    /// Returns when the receivers have acknowledged everything.
+    fn log_at_full_speed(&self, threads: Range<usize>) -> Result<()> {
+        let count = FULL_SPEED_LINES / self.lines.weight();
+        std::thread::scope(|scope| {
+            for thread in threads {
+                scope.spawn(move || exit_on_error(self.log(thread, 0..count)));
+            }
+        });
+
+        self.client.flush(DEADLINE)?;
+        Ok(())
+    }
+
+    fn log_steadily(&self, thread: usize) -> Result<()> {
+        let interval_nanos = STEADY_INTERVAL_MICROS * 1000 * self.lines.weight();
+        let clock = Clock::start();
+        let mut next = 0;
+
+        // Relaxed: the flag protects no data.
+        while !self.is_stopping.load(Ordering::Relaxed) {
+            let due = clock.moment().0 / interval_nanos;
+            if next >= due {
+                std::thread::sleep(STEADY_SLEEP);
+                continue;
+            }
+
+            // The kill can come at any time, so each line is counted at once.
+            self.log(thread, next..next + 1)?;
+            next += 1;
+        }
+        Ok(())
+    }
+
+    /// Logs the thread's lines with these numbers, and then counts them as accepted.
+    fn log(&self, thread: usize, numbers: Range<u64>) -> Result<()> {
+        let mut line = Vec::new();
+        for number in numbers.clone() {
+            self.lines.write(thread, number, &mut line);
+            self.client.log(Severity::Info, &line)?;
+        }
+
+        self.tally.set(thread, numbers.end)?;
+        Ok(())
+    }
+}
