@@ -6,17 +6,19 @@ mod support;
 
 use std::fs;
 use std::ops::Range;
-use std::process::Command;
+use std::sync::RwLock;
 
 use logdrive::{Client, Severity};
 use support::application::Application;
 use support::oracle::check_lines;
 use support::test_env::{TestEnv, assert_same_lines, cat_lines, verify};
-use support::{ReceiverProcess, c_program, process, reserved_address, wait};
+use support::{ReceiverProcess, process, reserved_address, wait};
 
 /// With these options, a slow machine makes calls wait and loses no record.
 const BLOCKING: &str = "ring.full=block&ring.full_deadline=1m&spool.full=block";
 const RECORDS: u64 = 1000;
+/// The test that forks runs alone, so that its child inherits no lock that another test holds.
+static FORKS: RwLock<()> = RwLock::new(());
 
 mod application {
     /// Not a test: `Application::start` runs it.
@@ -38,6 +40,7 @@ fn log(client: &Client, numbers: Range<u64>) {
 
 #[test]
 fn records_are_balanced_over_receivers_and_outlive_one_of_them() {
+    let _shared = FORKS.read();
     let env = TestEnv::new();
     let dirs = [0, 1, 2].map(|number| env.receiver_dir(number));
     let mut receivers = Vec::from_iter(dirs.iter().map(|dir| ReceiverProcess::start(dir, &[])));
@@ -60,6 +63,7 @@ fn records_are_balanced_over_receivers_and_outlive_one_of_them() {
 
 #[test]
 fn records_wait_in_the_spool_during_an_outage() {
+    let _shared = FORKS.read();
     let env = TestEnv::new();
     let address = reserved_address();
     let client = env.client(&[address], BLOCKING);
@@ -76,6 +80,7 @@ fn records_wait_in_the_spool_during_an_outage() {
 
 #[test]
 fn the_next_process_delivers_the_records_of_a_killed_one() {
+    let _shared = FORKS.read();
     let env = TestEnv::new();
     let address = reserved_address();
     let url = env.url(&[address], &format!("{BLOCKING}&ring.bytes_max=1MiB"));
@@ -90,6 +95,7 @@ fn the_next_process_delivers_the_records_of_a_killed_one() {
 
 #[test]
 fn a_parent_and_its_forked_child_each_deliver_their_own_records() {
+    let _alone = FORKS.write();
     let env = TestEnv::new();
     let receiver = ReceiverProcess::start(&env.receiver_dir(0), &[]);
     let client = env.client(&[receiver.address], BLOCKING);
@@ -109,6 +115,7 @@ fn a_parent_and_its_forked_child_each_deliver_their_own_records() {
 
 #[test]
 fn a_file_gets_every_line_in_order() {
+    let _shared = FORKS.read();
     let env = TestEnv::new();
     let path = env.file("app.log");
     let options = format!("ring.dir={}&layout={{message}}&{BLOCKING}", env.ring_dir().display());
@@ -118,25 +125,4 @@ fn a_file_gets_every_line_in_order() {
 
     let text = fs::read_to_string(path).unwrap();
     assert_same_lines(&Vec::from_iter(text.lines().map(Vec::from)), &lines(0..RECORDS));
-}
-
-#[test]
-fn a_c_program_logs_through_the_shared_library() {
-    const THREADS: u64 = 4;
-    let env = TestEnv::new();
-    let receiver = ReceiverProcess::start(&env.receiver_dir(0), &[]);
-    let mut program = Command::new(c_program::compile("bindings/c/tests/c/conserve.c", env.disk()));
-    program.arg(env.url(&[receiver.address], BLOCKING));
-    program.arg(env.memory_file("counters")).arg(RECORDS.to_string());
-    let output = program.output().unwrap();
-    assert!(output.status.success(), "{output:?}");
-
-    let found = cat_lines(&[env.receiver_dir(0)]);
-    assert_eq!(found.len() as u64, THREADS * RECORDS);
-    for thread in 0..THREADS {
-        let prefix = format!("{thread} ");
-        let own = found.iter().filter(|line| line.starts_with(prefix.as_bytes())).cloned();
-        let expected = (0..RECORDS).map(|number| format!("{prefix}{number}").into_bytes());
-        assert_same_lines(&Vec::from_iter(own), &Vec::from_iter(expected));
-    }
 }

@@ -9,8 +9,6 @@ cd "$(dirname "$0")/../.."
 out=$PWD/target/compare-quill
 profile=${PROFILE:-release}
 built=${CARGO_TARGET_DIR:-target}/$profile
-features=cli
-if [ -n "${BIN:-}" ]; then features=; fi
 
 [ -d "$out/peer" ] || micromamba create -y -p "$out/peer" --override-channels -c conda-forge quill=7.3.0
 bindings/c/install.sh "$out"
@@ -18,11 +16,11 @@ g++ -std=c++17 -O3 -DNDEBUG -pthread -isystem "$out/peer/include" benches/compar
 gcc -O3 -I "$out/include" -c bindings/c/benches/calls.c -o "$out/calls.o"
 g++ -std=c++17 -O3 -pthread -I "$out/include" benches/compare/native.cpp bindings/c/benches/calls.cpp \
     "$out/calls.o" -L "$out/lib" -llogdrive -Wl,-rpath,"$out/lib" -o "$out/native"
-# With `cli`, this also builds the command.
-cargo bench --profile "$profile" --features "$features" --bench call -- \
+# This also builds the command.
+cargo bench --profile "$profile" --features cli --bench call -- \
     --beside "$out/native,$out/quill" --threads 4 "$@"
 # A static library would otherwise reach thread-local variables as a shared object does.
-cargo rustc --profile "$profile" --features "$features" --example statements -- -Crelocation-model=pie
+cargo rustc --profile "$profile" --features cli --example statements -- -Crelocation-model=pie
 python3 benches/statements/timing.py --prefix "$out" --quill "$out/peer" \
     --rust "$built/examples/libstatements.a" --seconds "${CALL_SECONDS:-180}"
 python3 benches/statements/run.py --prefix "$out" --quill "$out/peer" \

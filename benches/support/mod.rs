@@ -140,11 +140,7 @@ fn made_up_line(number: u64) -> String {
 /// Returns the `logdrive` command: the prebuilt one in `$BIN`, or else the one that Cargo has built
 /// with this benchmark.
 pub fn command() -> Command {
-    if let Some(prebuilt) = std::env::var_os("BIN") {
-        return Command::new(prebuilt);
-    }
-    let built = option_env!("CARGO_BIN_EXE_logdrive").filter(|_| cfg!(feature = "cli"));
-    Command::new(built.expect("set BIN to a logdrive command, or add `--features cli`"))
+    Command::new(std::env::var_os("BIN").unwrap_or(env!("CARGO_BIN_EXE_logdrive").into()))
 }
 
 /// A receiver that runs in a child process and stores its files on tmpfs, if available. Dropping
