@@ -3,10 +3,11 @@
 # the logs and the file `results`, which has one line per attempt: CHECK passed|failed SECONDS LOG.
 
 # Prints git's hash of the files that are not ignored, as they are now. Writes nothing to .git.
+# The manual is left out, because the gate runs its examples and checks its links.
 tree_hash() (
     scratch=$(mktemp -d)
     trap 'rm -rf "$scratch"' EXIT
-    git ls-files -z --cached --others --exclude-standard >"$scratch/files" || exit
+    git ls-files -z --cached --others --exclude-standard -- ':!*.md' ':!docs' >"$scratch/files" || exit
 
     export GIT_INDEX_FILE=$scratch/index GIT_OBJECT_DIRECTORY=$scratch
     git update-index --add --remove --info-only -z --stdin <"$scratch/files" || exit

@@ -23,7 +23,7 @@ class FullRun(unittest.TestCase):
         self.root = pathlib.Path(tempfile.mkdtemp(prefix="full run "))
         self.addCleanup(shutil.rmtree, self.root)
         shutil.copytree(CI, self.root / ".ci")
-        for name in CHECKS:
+        for name in [*CHECKS, "build", "book"]:
             (self.root / ".ci" / name).write_text(CHECK)
             (self.root / ".ci" / name).chmod(0o755)
 
@@ -35,10 +35,10 @@ class FullRun(unittest.TestCase):
     def shell(self, command):
         subprocess.run(command, shell=True, check=True, cwd=self.root, env={"PATH": os.environ["PATH"]})
 
-    def start(self, flags=("--resume",), **variables):
+    def start(self, flags=("--resume",), checks=CHECKS, **variables):
         (self.root / "target/ran").write_text("")
         # A background job inherits an ignored SIGINT.
-        command = ["env", "--default-signal=INT", self.root / ".ci/checks", *flags, *CHECKS]
+        command = ["env", "--default-signal=INT", self.root / ".ci/checks", *flags, *checks]
         environment = {"PATH": os.environ["PATH"], **variables}
         return subprocess.Popen(command, env=environment, stdout=subprocess.PIPE, text=True, start_new_session=True)
 
@@ -74,6 +74,24 @@ class FullRun(unittest.TestCase):
 
         self.shell("touch target/ignored && git add --all")
         self.expect([])
+
+    def test_an_edit_of_the_manual_repeats_only_its_check(self):
+        checks = [*CHECKS, "book"]
+        self.expect(checks, checks=checks)
+        self.shell("mkdir docs examples && touch README.md examples/README.md docs/chart.svg")
+        self.expect(["book"], checks=checks)
+
+    def test_the_build_runs_beside_the_setup_and_the_next_check_needs_both(self):
+        checks = ["setup", "build", "first"]
+        # Each end of a named pipe waits for the other.
+        self.shell("mkfifo target/pipe")
+        bodies = {"setup": "timeout 60 cat target/pipe", "build": "timeout 60 tee target/pipe </dev/null"}
+        for failing in [], ["setup"], ["build"]:
+            variables = {name: body + ("; false" if name in failing else "") for name, body in bodies.items()}
+            process = self.start(flags=(), checks=checks, **variables)
+            output = process.communicate(timeout=120)[0]
+            self.assertEqual(process.returncode, len(failing), output)
+            self.assertEqual("check first: passed" in output, not failing, output)
 
     def test_a_pass_with_lower_counts_does_not_count_for_the_full_run(self):
         self.expect(CHECKS, TEST_TIER="gate")
