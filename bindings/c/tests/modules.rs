@@ -226,8 +226,9 @@ fn log_of_same_bytes(driver: &str, options: &[&str], include: &Path) -> String {
 /// Unlike those of `tests/compat`, this program is optimized, so that its calls take the leaves.
 #[test]
 fn full_run_each_released_header_writes_the_same_bytes_as_this_one() {
-    let releases =
-        ["c", "4eb6ba4", "28f7b5b", "0d75ea9", "02ecb96", "c39add4", "b9dd548", "a54d824"];
+    let releases = [
+        "c", "4eb6ba4", "28f7b5b", "0d75ea9", "02ecb96", "c39add4", "b9dd548", "a54d824", "eedb2c9",
+    ];
     for (driver, options, releases, statements) in [
         ("gcc", &["-std=c11"][..], &releases[..], 3),
         // The first two releases have no C++ formats.
