@@ -19,7 +19,7 @@ sys.dont_write_bytecode = True
 
 import selection
 
-PREVIOUS_RELEASE = "a54d8242"
+PREVIOUS_RELEASE = "eedb2c98"
 CHECKOUT = Path(__file__).resolve().parents[2]
 EXCEPTIONS = CHECKOUT / "tests/compat/exceptions.txt"
 EXCEPTION = re.compile(
