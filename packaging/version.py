@@ -14,6 +14,8 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[1]
 VERSION = r"\d+\.\d+\.\d+"
+# A greater minor or patch version would carry into the next part of LOGDRIVE_VERSION_NUMBER.
+SETTABLE_VERSION = r"\d+\.\d{1,3}\.\d{1,3}"
 MAVEN = r"<artifactId>logdrive[\w-]*</artifactId>\s*<version>@<"
 FILE_OR_IMAGE = r"\blogdrive[-_:]@"
 
@@ -30,6 +32,13 @@ PLACES = {
     "*pom.xml": [MAVEN],
     "*.md": [MAVEN, FILE_OR_IMAGE],
     "examples/*.yaml": [FILE_OR_IMAGE],
+}
+
+# For each path, the expression for the version as one number. The header is generated from the other
+# file, but is set here too, so that this script needs no build.
+NUMBER_PLACES = {
+    "bindings/c/src/codes.rs": r"(?<=const LOGDRIVE_VERSION_NUMBER: u32 = )\d+",
+    "include/logdrive.h": r"(?<=#define LOGDRIVE_VERSION_NUMBER )\d+",
 }
 
 # Files about past releases, or about other projects' versions.
@@ -92,11 +101,27 @@ def problems_in(path: str, text: str, current: str) -> list[str]:
     return problems
 
 
+def number_of(version: str) -> str:
+    major, minor, patch = map(int, version.split("."))
+    return str(major * 1_000_000 + minor * 1000 + patch)
+
+
+def problems_in_numbers(texts: dict[str, str], current: str) -> list[str]:
+    number = number_of(current)
+    return [
+        f"{path} must define LOGDRIVE_VERSION_NUMBER as {number}, because Cargo.toml has {current}"
+        for path, expression in NUMBER_PLACES.items()
+        if re.findall(expression, texts.get(path, "")) != [number]
+    ]
+
+
 def set_in_places(texts: dict[str, str], version: str) -> None:
     for path, text in texts.items():
         changed = text
         for start, end in reversed(places_in(path, text)):
             changed = changed[:start] + version + changed[end:]
+        if path in NUMBER_PLACES:
+            changed = re.sub(NUMBER_PLACES[path], number_of(version), changed)
         if changed != text:
             (ROOT / path).write_bytes(changed.encode())
             print(path)
@@ -119,16 +144,16 @@ def main() -> int:
     match sys.argv[1:]:
         case ["check"]:
             wanted = None
-        case ["set", version] if re.fullmatch(VERSION, version):
+        case ["set", version] if re.fullmatch(SETTABLE_VERSION, version):
             wanted = version
         case _:
-            sys.exit("usage: version.py check | version.py set MAJOR.MINOR.PATCH")
+            sys.exit("usage: version.py check | version.py set MAJOR.MINOR.PATCH (MINOR and PATCH below 1000)")
 
     texts = tracked_texts()
     start, end = places_in("Cargo.toml", texts["Cargo.toml"])[0]
     current = texts["Cargo.toml"][start:end]
 
-    problems = []
+    problems = problems_in_numbers(texts, current)
     for path, text in texts.items():
         problems += problems_in(path, text, current)
     for problem in problems:

@@ -128,6 +128,29 @@ fn the_library_has_a_soname_and_is_never_unloaded() {
     assert!(text.contains("NODELETE"), "{text}");
 }
 
+/// The command reports the crate's version. `make set-version` sets both.
+#[test]
+fn the_preprocessor_sees_the_crates_version_as_a_number() {
+    let dir = tempfile::tempdir().unwrap();
+    let printed = support::succeed(Command::new(support::tool()).arg("--version"));
+    let version = printed.split_whitespace().nth(1).unwrap();
+    let number =
+        version.split('.').fold(0, |high, part| high * 1000 + part.parse::<u32>().unwrap());
+
+    let source = dir.path().join("version.c");
+    let text = format!(
+        "#include \"logdrive.h\"\n\
+         #if LOGDRIVE_VERSION_NUMBER != {number}\n\
+         #error LOGDRIVE_VERSION_NUMBER must be {number} in version {version}\n\
+         #endif\n"
+    );
+    fs::write(&source, text).unwrap();
+    for (compiler, language) in [("gcc", "-xc"), ("g++", "-xc++")] {
+        let options = [language, "-Wundef", "-fsyntax-only"];
+        support::succeed(support::compiler(compiler).args(options).arg(&source));
+    }
+}
+
 /// If this fails, run `make header-generate` to regenerate the header.
 #[test]
 fn the_header_is_what_cbindgen_makes_of_the_entries() {

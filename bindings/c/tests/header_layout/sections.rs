@@ -110,7 +110,10 @@ pub const SECTIONS: &[(&str, &[&str])] = &[
         "LOGDRIVE_EVENT_*", "logdrive_event*", "logdrive_config_on_event",
     ]),
     ("Testing an application", &["logdrive_record*", "logdrive_take_records"]),
-    ("Versions", &["logdrive_version", "LOGDRIVE_ABI_VERSION", "logdrive_abi_version"]),
+    ("Versions", &[
+        "logdrive_version", "LOGDRIVE_VERSION_NUMBER",
+        "LOGDRIVE_ABI_VERSION", "logdrive_abi_version",
+    ]),
     ("Sinks for logging frameworks", &[
         "logdrive_open_shared", "logdrive_open_for_sink",
         "logdrive_log_at", "logdrive_writes_lines",
