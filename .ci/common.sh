@@ -9,8 +9,9 @@ check=$(basename "$0")
 locked=()
 if [ -n "${CI:-}" ]; then locked=(--locked); fi
 target_dir=$(realpath -ms "${CARGO_TARGET_DIR:-$PWD/target}")
-# .cargo/config.toml has the usual seed. tests/support/random.rs reads FRESH_SEEDS too.
-if [ -n "${FRESH_SEEDS:-}" ]; then export PROPTEST_RNG_SEED=${PROPTEST_RNG_SEED:-$SRANDOM}; fi
+# proptest ignores a seed that is no number, and so that of .cargo/config.toml. tests/support/random.rs
+# reads FRESH_SEEDS too.
+if [ -n "${FRESH_SEEDS:-}" ]; then export PROPTEST_RNG_SEED=${PROPTEST_RNG_SEED:-random}; fi
 # Receivers refuse world-writable directories.
 umask 022
 peers_dir=${PEERS_DIR:-$PWD/target/peers}
