@@ -400,17 +400,16 @@ mod tests {
     #[test]
     fn ticks_convert_to_the_wall_clock() {
         let clock = Clock::start();
-        let before = clock.moment();
+        let start = clock.moment();
+        let before = clock.wall_nanos();
         let ticks = clock.ticks();
-        std::thread::sleep(Duration::from_millis(10));
-        let calibration = clock.calibrate();
-        let elapsed = clock.moment().since(before);
+        let after = clock.wall_nanos();
+        let converted = clock.calibrate().wall_nanos_of(ticks);
 
-        // The wall clock may be stepped at any time, so only the monotonic one is compared closely.
-        let age = Duration::from_nanos(calibration.wall_nanos - calibration.wall_nanos_of(ticks));
-        let slack = Duration::from_millis(1);
-        assert!(age + slack > Duration::from_millis(10) && age < elapsed + slack, "{age:?}");
-        let offset = Duration::from_nanos(calibration.wall_nanos.abs_diff(clock.wall_nanos()));
-        assert!(offset < Duration::from_secs(60), "{offset:?}");
+        // The monotonic clock shows how far the wall clock was stepped meanwhile.
+        let step = clock.wall_nanos().abs_diff(before + (clock.moment().0 - start.0));
+        // 1 ms more: the wall clock may be slewed, and the first rate is good to 0.03 %.
+        let slack = step + 1_000_000;
+        assert!(converted + slack > before && converted < after + slack);
     }
 }
