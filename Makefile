@@ -6,12 +6,12 @@
 
 TEST := build-test unit smoke
 BUILD := build wheel jar
-LINT := fmt clippy features scripts host-features versions
+LINT := fmt clippy scripts host-features versions
 GATE := doctest large-pages process privileged models faults exactly-once c python java compat
 
 # The groups of the full run, each with the builds that its checks do not make themselves. Together
 # they have every check of the gate: `interop` includes `exactly-once`.
-GROUP_lint := $(LINT) docs book workflows resumption msrv
+GROUP_lint := $(LINT) features docs book workflows resumption msrv
 GROUP_core := build unit smoke doctest large-pages process privileged models faults
 GROUP_peers := interop network image install-test
 GROUP_bindings := wheel jar c python java rust-hosts minimum-versions

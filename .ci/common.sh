@@ -59,6 +59,12 @@ step() {
     "$@" || failed_steps+=("${*:1:12}")
 }
 
+# Sets `work` to a new directory, which is removed when the check ends.
+create_work_dir() {
+    work=$(mktemp -d)
+    trap 'status=$?; rm -rf "$work"; finish "$status"' EXIT
+}
+
 # Whether the check runs as a part of the gate: with one toolchain, and with lower counts.
 is_gate() {
     [ "${TEST_TIER:-full}" = gate ]
