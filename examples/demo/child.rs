@@ -2,7 +2,6 @@
 
 use std::ffi::OsStr;
 use std::io::{BufRead, BufReader, Write};
-use std::os::unix::process::CommandExt;
 use std::process::{self, ChildStdin, ChildStdout, Command, Stdio};
 
 use crate::Result;
@@ -20,8 +19,6 @@ impl Child {
     pub fn start(name: &'static str, arguments: &[&OsStr]) -> Result<Self> {
         let mut process = Command::new(std::env::current_exe()?)
             .args(arguments)
-            // Ctrl-C then reaches only the demo, which ends its children in order.
-            .process_group(0)
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .spawn()?;

@@ -16,9 +16,10 @@ use crate::{Result, service};
 const INPUT_BYTES_MAX: u64 = 16 << 20;
 /// Far more than the codec's window holds, so that repeating them does not help the compression.
 const GENERATED_LINES: i64 = 30_000;
-/// The limits of a line of weight 1, before and after compression.
-const USUAL_BYTES: usize = 256;
-const USUAL_COMPRESSED_BYTES: usize = 40;
+/// A longer line is logged in pieces, because a record has a maximum size.
+const LINE_BYTES_MAX: usize = 64 << 10;
+/// The greatest average length of lines whose weight is 1.
+const USUAL_LINE_BYTES: usize = 200;
 const FILE_NAME: &str = "lines";
 
 const PATHS: [&str; 6] = [
@@ -77,11 +78,9 @@ impl Lines {
     }
 
     fn of(all: Vec<Vec<u8>>) -> Self {
-        let text = all.concat();
-        let by_length = text.len().div_ceil(all.len() * USUAL_BYTES);
-        let compressed = lz4_flex::compress(&text);
-        let by_compression = compressed.len().div_ceil(all.len() * USUAL_COMPRESSED_BYTES);
-        Self { all, weight: by_length.max(by_compression) as u64 }
+        let bytes: usize = all.iter().map(Vec::len).sum();
+        let weight = bytes.div_ceil(all.len() * USUAL_LINE_BYTES) as u64;
+        Self { all, weight }
     }
 
     pub fn count(&self) -> usize {
@@ -89,7 +88,7 @@ impl Lines {
     }
 
     /// Returns how many usual lines one of these counts as. The demo logs fewer lines if they are
-    /// long or compress badly, and so needs no more time, memory or disk.
+    /// long, and so needs no more time, memory or disk.
     pub fn weight(&self) -> u64 {
         self.weight
     }
@@ -117,7 +116,8 @@ pub fn id_of(line: &[u8]) -> Option<(usize, u64)> {
 }
 
 fn split(text: &[u8]) -> impl Iterator<Item = Vec<u8>> {
-    text.split(|byte| *byte == b'\n').filter(|line| !line.is_empty()).map(<[u8]>::to_vec)
+    let lines = text.split(|byte| *byte == b'\n');
+    lines.flat_map(|line| line.chunks(LINE_BYTES_MAX)).map(<[u8]>::to_vec)
 }
 
 fn generated_line(number: i64, random: &mut Rng) -> String {

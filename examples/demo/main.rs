@@ -22,7 +22,7 @@ mod service;
 use std::path::Path;
 use std::process::ExitCode;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use logdrive::clock::Clock;
@@ -51,7 +51,8 @@ fn main() -> ExitCode {
         [role, url, dir, rings, run] if role == service::ROLE => {
             service::run(url, Path::new(dir), rings, run)
         }
-        files => demo(files),
+        [flag, ..] if flag.starts_with('-') => Err("usage: demo [FILE...]".into()),
+        files => with_signals_deferred(|signal| demo(files, signal)),
     };
 
     if let Err(error) = outcome {
@@ -61,10 +62,26 @@ fn main() -> ExitCode {
     ExitCode::SUCCESS
 }
 
-fn demo(files: &[String]) -> Result<()> {
+/// Lets `body` delete its temporary directories before a signal ends the process. It gets the
+/// signal's number, which is 0 until then.
+fn with_signals_deferred(body: impl FnOnce(Arc<AtomicUsize>) -> Result<()>) -> Result<()> {
+    let received = Arc::new(AtomicUsize::new(0));
+    for signal in [SIGHUP, SIGINT, SIGTERM] {
+        signal_hook::flag::register_usize(signal, received.clone(), signal as usize)?;
+    }
+
+    let outcome = body(received.clone());
+    // Relaxed: the number protects no data.
+    match received.load(Ordering::Relaxed) {
+        0 => outcome,
+        signal => Ok(signal_hook::low_level::emulate_default_handler(signal as i32)?),
+    }
+}
+
+fn demo(files: &[String], signal: Arc<AtomicUsize>) -> Result<()> {
     let lines = if files.is_empty() { Lines::generate() } else { Lines::read(files)? };
     screen::title(&lines, files.len());
-    let mut demo = Demo::new(lines)?;
+    let mut demo = Demo::new(lines, signal)?;
 
     screen::heading("1. Full speed: each thread logs as fast as it can");
     let mut service = demo.start_service(Run::FullSpeed)?;
@@ -72,7 +89,7 @@ fn demo(files: &[String]) -> Result<()> {
     screen::speed(&service.last, &after);
     service.child.stop()?;
 
-    screen::heading("2. Rebinding: at a steady rate, the receivers share the load");
+    screen::heading("2. Rebinding: at a steady rate, the load leaves a dead receiver and returns");
     screen::columns();
     let mut service = demo.start_service(Run::Killed)?;
     demo.watch(&mut service, 2)?;
@@ -119,17 +136,11 @@ struct Demo {
     rings: TempDir,
     clock: Clock,
     start_ms: i64,
-    is_interrupted: Arc<AtomicBool>,
+    signal: Arc<AtomicUsize>,
 }
 
 impl Demo {
-    fn new(lines: Lines) -> Result<Self> {
-        // The default action would leave the temporary directories behind.
-        let is_interrupted = Arc::new(AtomicBool::new(false));
-        for signal in [SIGHUP, SIGINT, SIGTERM] {
-            signal_hook::flag::register(signal, is_interrupted.clone())?;
-        }
-
+    fn new(lines: Lines, signal: Arc<AtomicUsize>) -> Result<Self> {
         // Rings and spool belong in shared memory, as by default. macOS has no such directory.
         let rings = tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir())?;
         let dir = tempfile::tempdir()?;
@@ -139,7 +150,7 @@ impl Demo {
 
         let clock = Clock::start();
         let start_ms = wall_ms(clock);
-        Ok(Self { lines, tally, receivers, dir, rings, clock, start_ms, is_interrupted })
+        Ok(Self { lines, tally, receivers, dir, rings, clock, start_ms, signal })
     }
 
     fn start_service(&self, run: Run) -> Result<Service> {
@@ -154,8 +165,8 @@ impl Demo {
 
     /// Asks the service for a report. At full speed, the second one comes when it has finished.
     fn sample(&self, service: &mut Child) -> Result<Sample> {
-        // Relaxed: the flag protects no data.
-        if self.is_interrupted.load(Ordering::Relaxed) {
+        // Relaxed: the number protects no data.
+        if self.signal.load(Ordering::Relaxed) != 0 {
             return Err("interrupted".into());
         }
 
@@ -192,6 +203,7 @@ impl Demo {
         let comparison = account::compare(&self.lines, &self.tally.all()?, &self.receivers.dirs())?;
         screen::comparison(&comparison);
 
+        // This is `logdrive verify --since … URL`, without the need to build the command.
         let period_ms = self.start_ms..wall_ms(self.clock);
         let verdict = verification::of_period(&self.receivers.url(), period_ms);
         let verdict = verdict.map_err(|error| error.to_string())?.unwrap_or_default();

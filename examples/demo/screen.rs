@@ -1,6 +1,7 @@
 //! Everything that the demo prints. It only appends lines of at most 100 columns, so a terminal and
 //! a log show the same.
 
+use std::io::{self, Write};
 use std::time::Duration;
 
 use crate::account::Comparison;
@@ -12,6 +13,13 @@ use crate::{receivers, service};
 const BAR_COLUMNS: usize = 12;
 const TEXT_COLUMNS_MAX: usize = 96;
 
+/// Like `println!`, but without a panic if the reader has left, as `head` does.
+macro_rules! say {
+    ($($arguments:tt)*) => {{
+        let _gone = writeln!(io::stdout(), $($arguments)*);
+    }};
+}
+
 /// The state at one time. Rates and shares are the differences between two samples.
 pub struct Sample {
     pub time: Duration,
@@ -22,39 +30,38 @@ pub struct Sample {
 
 pub fn title(lines: &Lines, files: usize) {
     let (threads, receivers) = (service::THREADS, receivers::COUNT);
-    println!("\nlogdrive demo: a service with {threads} threads logs to {receivers} receivers");
+    say!("\nlogdrive demo: a service with {threads} threads logs to {receivers} receivers");
 
-    let count = grouped(lines.count() as u64);
+    let count = counted(lines.count(), "line");
     match files {
-        0 => println!("It repeats {count} generated lines. FILES=\"...\" selects your own."),
-        1 => println!("It repeats {count} lines of your file."),
-        _ => println!("It repeats {count} lines of your {files} files."),
+        0 => say!("It repeats {count}, which are generated. FILES=\"...\" selects your own."),
+        _ => say!("It repeats {count} of {}.", counted(files, "file")),
     }
     if cfg!(debug_assertions) {
-        println!("This is a debug build. `make demo` runs an optimised one.");
+        say!("This is a debug build. `make demo` runs an optimised one.");
     }
 }
 
 pub fn heading(text: &str) {
-    println!("\n{text}\n");
+    say!("\n{text}\n");
 }
 
 pub fn event(text: &str) {
-    println!("   -- {text}");
+    say!("   -- {text}");
 }
 
 pub fn speed(before: &Sample, after: &Sample) {
     let seconds = (after.time - before.time).as_secs_f64();
     let lines = after.logged - before.logged;
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
-    let cores = if cores == 1 { "1 core".to_owned() } else { format!("{cores} cores") };
-    println!("   {} lines logged and acknowledged in {seconds:.2} s, on {cores}", grouped(lines));
+    let cores = counted(cores, "core");
+    say!("   {} lines logged and acknowledged in {seconds:.2} s, on {cores}", grouped(lines));
 
     let Report { text_bytes, compressed_bytes, .. } = after.report;
     let rate = per_second(lines, seconds);
     let megabytes = text_bytes as f64 / 1e6 / seconds;
     let ratio = text_bytes as f64 / compressed_bytes as f64;
-    println!("   {rate} lines/s, {megabytes:.0} MB/s, compressed {ratio:.1} to 1");
+    say!("   {rate} lines/s, {megabytes:.0} MB/s, compressed {ratio:.1} to 1");
 }
 
 pub fn columns() {
@@ -77,9 +84,14 @@ pub fn row(before: &Sample, after: &Sample, are_running: [bool; receivers::COUNT
         grouped(after.report.backlog),
     ];
     let shares = acknowledged.into_iter().zip(are_running).map(|(records, is_running)| {
+        // It may have acknowledged a last batch between the sample and the kill.
+        if !is_running {
+            return "  0% down".to_owned();
+        }
+
         let share = records as f64 / delivered.max(1) as f64;
         let bar = "#".repeat((share * BAR_COLUMNS as f64).round() as usize);
-        format!("{:>3.0}% {}", share * 100.0, if is_running { &bar } else { "down" })
+        format!("{:>3.0}% {bar}", share * 100.0)
     });
     print_row(figures, shares);
 }
@@ -87,17 +99,17 @@ pub fn row(before: &Sample, after: &Sample, are_running: [bool; receivers::COUNT
 fn print_row(figures: [String; 4], receivers: impl Iterator<Item = String>) {
     let [time, logged, delivered, backlog] = figures;
     let receivers = String::from_iter(receivers.map(|cell| format!("{cell:<18}")));
-    println!("   {time:>5} {logged:>10} {delivered:>12} {backlog:>9}   {}", receivers.trim_end());
+    say!("   {time:>5} {logged:>10} {delivered:>12} {backlog:>9}   {}", receivers.trim_end());
 }
 
 pub fn comparison(comparison: &Comparison) {
     let Comparison { accepted, read, uncounted, missing, duplicated, corrupted } = *comparison;
-    println!("   accepted  {:>10} lines, by the demo's own count", grouped(accepted));
+    say!("   accepted  {:>10} lines, by the demo's own count", grouped(accepted));
     if uncounted > 0 {
-        println!("   and       {uncounted:>10} that the kill kept it from counting");
+        say!("   and       {uncounted:>10} that the kill kept it from counting");
     }
-    println!("   read back {:>10} lines", grouped(read));
-    println!("   missing {missing}, duplicated {duplicated}, corrupted {corrupted}");
+    say!("   read back {:>10} lines", grouped(read));
+    say!("   missing {missing}, duplicated {duplicated}, corrupted {corrupted}");
 }
 
 /// Prints each clause of the verdict on a line of its own, and wraps it if necessary.
@@ -106,16 +118,20 @@ pub fn verdict(verdict: &str) {
         let mut line = String::new();
         for word in clause.split_inclusive(' ') {
             if line.len() + word.len() > TEXT_COLUMNS_MAX {
-                println!("   {}", std::mem::take(&mut line).trim_end());
+                say!("   {}", std::mem::take(&mut line).trim_end());
             }
             line.push_str(word);
         }
-        println!("   {}", line.trim_end());
+        say!("   {}", line.trim_end());
     }
 }
 
 fn per_second(count: u64, seconds: f64) -> String {
     grouped((count as f64 / seconds).round() as u64)
+}
+
+fn counted(count: usize, noun: &str) -> String {
+    format!("{} {noun}{}", grouped(count as u64), if count == 1 { "" } else { "s" })
 }
 
 /// Formats a number with thousands separators, as in 1,234,567.

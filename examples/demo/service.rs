@@ -38,8 +38,12 @@ impl Run {
     }
 }
 
-/// The lines of each thread at full speed. This bounds the receivers' files.
-const FULL_SPEED_LINES: u64 = 500_000;
+/// The lines of each thread at full speed, which it logs in rounds.
+const ROUNDS: u64 = 75;
+const ROUND_LINES: u64 = 5_000;
+/// Lines that compress badly end the rounds early. With what then waits in the rings, and the later
+/// runs, the receivers' files stay below 300 MB.
+const FULL_SPEED_BYTES_MAX: u64 = 130_000_000;
 /// The time between two lines of a thread at the steady rate.
 const STEADY_INTERVAL_MICROS: u64 = 400;
 const STEADY_SLEEP: Duration = Duration::from_millis(5);
@@ -81,7 +85,14 @@ pub fn run(url: &str, dir: &Path, rings: &str, run: &str) -> Result<()> {
         requests.next();
         report();
         requests.next();
-        service.log_at_full_speed(run.threads())?;
+        std::thread::scope(|scope| {
+            for thread in run.threads() {
+                let service = &service;
+                scope.spawn(move || exit_on_error(service.log_at_full_speed(thread)));
+            }
+        });
+        // A line counts only when a receiver has acknowledged it.
+        service.client.flush(DEADLINE)?;
         report();
     } else {
         std::thread::scope(|scope| {
@@ -115,16 +126,14 @@ struct Service {
 }
 
 impl Service {
-    /// Returns when the receivers have acknowledged everything.
-    fn log_at_full_speed(&self, threads: Range<usize>) -> Result<()> {
-        let count = FULL_SPEED_LINES / self.lines.weight();
-        std::thread::scope(|scope| {
-            for thread in threads {
-                scope.spawn(move || exit_on_error(self.log(thread, 0..count)));
+    fn log_at_full_speed(&self, thread: usize) -> Result<()> {
+        let lines = ROUND_LINES / self.lines.weight();
+        for round in 0..ROUNDS {
+            if self.client.stats().bytes_sealed > FULL_SPEED_BYTES_MAX {
+                break;
             }
-        });
-
-        self.client.flush(DEADLINE)?;
+            self.log(thread, round * lines..(round + 1) * lines)?;
+        }
         Ok(())
     }
 
