@@ -50,7 +50,7 @@ const STEADY_SLEEP: Duration = Duration::from_millis(5);
 /// It only guards against a hang.
 const DEADLINE: Duration = Duration::from_secs(120);
 
-fn open(url: &str, rings: &str) -> Result<Client> {
+fn open(url: &str, rings: &str, run: Run) -> Result<Client> {
     let mut config = Config::from_url(url)?;
     // A process delivers what dead processes of the same name have left in this directory.
     config.set("name", "demo")?;
@@ -61,9 +61,16 @@ fn open(url: &str, rings: &str) -> Result<Client> {
     config.set("ring.full_deadline", "2m")?;
     config.set("spool.full", "block")?;
 
-    // Smaller batches and quicker reconnects make each change visible within a second.
-    config.set("linger", "10ms")?;
-    config.set("backoff.max", "250ms")?;
+    if run == Run::FullSpeed {
+        // By default, more workers compress only while cores are free, and here none is.
+        let cores = std::thread::available_parallelism()?.get();
+        config.set("workers", &cores.min(THREADS).to_string())?;
+    } else {
+        // Smaller batches and quicker reconnects make each change visible within a second.
+        config.set("linger", "10ms")?;
+        config.set("backoff.max", "250ms")?;
+    }
+
     // The demo shows each outage itself.
     config.set("warnings", "false")?;
     Ok(Client::start(&config)?)
@@ -72,7 +79,7 @@ fn open(url: &str, rings: &str) -> Result<Client> {
 pub fn run(url: &str, dir: &Path, rings: &str, run: &str) -> Result<()> {
     let run = Run::ALL[run.parse::<usize>()?];
     let service = Service {
-        client: open(url, rings)?,
+        client: open(url, rings, run)?,
         lines: Lines::load(dir)?,
         tally: Tally::open(dir)?,
         is_stopping: AtomicBool::new(false),
