@@ -320,8 +320,9 @@ mod tests {
         ];
         for (url, spelling) in spellings {
             let Ok(settings) = Config::from_url(url).unwrap().settings() else {
-                // Without the feature of that name.
-                assert!(url.contains("zookeeper"), "{url}");
+                let lacks_srv = url.contains("=srv") && !cfg!(feature = "srv");
+                let lacks_zookeeper = url.contains("=zookeeper") && !cfg!(feature = "zookeeper");
+                assert!(lacks_srv || lacks_zookeeper, "{url}");
                 continue;
             };
             let destination = Destination::from(&settings);
