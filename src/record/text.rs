@@ -162,7 +162,7 @@ impl Text {
         Ok(())
     }
 
-    #[cfg(test)]
+    #[cfg(all(test, any(feature = "log", feature = "slog", feature = "tracing")))]
     pub(crate) fn heap_capacity(&self) -> usize {
         self.long.capacity()
     }

@@ -265,7 +265,7 @@ impl FieldsBuf {
         }
     }
 
-    #[cfg(test)]
+    #[cfg(all(test, any(feature = "log", feature = "slog", feature = "tracing")))]
     pub(crate) fn heap_capacity(&self) -> usize {
         self.bytes.heap_capacity()
     }
