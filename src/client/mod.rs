@@ -111,8 +111,11 @@ const FIRST_STREAM: StreamId = StreamId(0);
 /// 2 s, and at most 50 ms once its deadline has passed. An exit also delivers what dead processes
 /// of the same `name` have left.
 ///
-/// * A forked child does not wait for a destination that reports errors, if its parent opened the
-///   client and is still running. The parent delivers those records.
+/// * A child process leaves its records to a running ancestor if no server can be reached. That
+///   ancestor must have logged, with the same `name` and destination, and its exit must wait at
+///   least as long as the child would.
+/// * Unless `close.deadline` is set, the exit of a forked child does not wait for an unreachable
+///   server if its parent opened the client and is still running.
 /// * If a process has several copies of the library, as with Java's class loaders, each copy waits
 ///   separately.
 ///
@@ -655,6 +658,7 @@ impl Client {
         deadline: Option<Duration>,
         mut go_on: impl FnMut() -> bool,
     ) -> Result<(), Error> {
+        self.fork_chain().withdraw_offer();
         let Some(request) = self.request_flush() else { return self.close_checked(deadline) };
         let occasion = deadline.map_or(Occasion::Close, Occasion::Timeout);
         self.close_after_flush(request.wait(occasion, &mut go_on))

@@ -93,7 +93,7 @@ pub(crate) use crate::pipeline::batcher::source;
 pub(crate) use crate::pipeline::direct::{
     ConsoleLine, DirectWriter, Outcome as DirectOutcome, Switch,
 };
-pub(crate) use crate::pipeline::recovery::heir::LazyOpener;
+use crate::pipeline::recovery::heir;
 pub(crate) use crate::pipeline::recovery::survey;
 #[cfg(feature = "cli")]
 pub(crate) use crate::pipeline::recovery::{discard, preview};
@@ -344,6 +344,7 @@ impl Pipeline {
             let threads = Vec::from_iter(branches.iter().map(|branch| branch.threads.clone()));
             let first = arena.clone();
             let earlier_lines = predecessor.as_ref().map(Predecessor::flusher);
+            let offered_wait = heir::offered_wait(&settings);
             let starter = Box::new(move || {
                 if let Some(flusher) = &earlier_lines {
                     flusher.flush_before_successor();
@@ -355,7 +356,12 @@ impl Pipeline {
                     first.store_time_anchor(clock.calibrate());
                 }
                 first.current().recorder().mark_running();
-                threads.iter().all(|threads| threads.start().is_ok())
+
+                let is_started = threads.iter().all(|threads| threads.start().is_ok());
+                if is_started {
+                    first.current().offer_wait(offered_wait);
+                }
+                is_started
             });
             Registry::with_starter(arena, starter)
         });
@@ -396,13 +402,6 @@ impl Pipeline {
     /// at run time. The batcher polls a file for such changes (see `control`).
     pub(crate) fn control(&self, client: Weak<dyn Controlled>) {
         self.branches[0].telemetry.controlled.get_or_init(|| client);
-    }
-
-    /// Names the ancestor that has opened the client, and can adopt this pipeline's slots.
-    pub(crate) fn set_opener(&self, opener: &Arc<LazyOpener>) {
-        for branch in &self.branches {
-            branch.telemetry.opener.get_or_init(|| opener.clone());
-        }
     }
 
     /// Returns whether the background threads of the client's first destination were started.

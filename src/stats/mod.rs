@@ -384,6 +384,7 @@ impl Counters {
             recovery_failures,
             recovery_failure: self.batch.recovery_failure.lock().clone(),
             unrecorded: 0,
+            heir: None,
         }
     }
 }
@@ -419,6 +420,8 @@ pub(crate) struct Health {
     /// Log calls that the flight recorder skipped, because the record was too large or the thread
     /// had no buffer.
     pub unrecorded: u64,
+    /// The PID of the ancestor to which this process has left its undelivered records.
+    pub heir: Option<u32>,
     /// Most serious first. Empty if the client is healthy.
     pub problems: Vec<Problem>,
 }

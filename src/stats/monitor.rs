@@ -43,6 +43,7 @@ enum Subject {
     Unrecorded,
     Recovery,
     Undelivered,
+    Heir,
     Outage,
     Degraded,
 }
@@ -113,22 +114,35 @@ impl Monitor {
             warn(WarningKind::Undelivered, 0, health.recovery_warning());
         }
 
-        let stored = stats.sender.stored;
-        if check == (Check::Final { has_backlog: true })
-            && stored > 0
-            && self.reported.insert(Subject::Undelivered, (now, 0)).is_none()
-        {
-            let cause = cause_of_backlog(health);
-            let lost = if stats.spool_memory_mode {
-                "; those that are only in memory are lost"
-            } else {
-                self.risk
-            };
-            let message = format!("left {} in the spool: {cause}{lost}", records(stored));
-            warn(WarningKind::Undelivered, stored, message);
+        if check == (Check::Final { has_backlog: true }) {
+            warnings.extend(self.check_backlog(health, now));
+        }
+        warnings
+    }
+
+    /// Returns the warning of the records that a client leaves undelivered, once.
+    fn check_backlog(&mut self, health: &Health, now: Moment) -> Option<Warning> {
+        let count = health.stats.sender.stored;
+        let subject = if health.heir.is_some() { Subject::Heir } else { Subject::Undelivered };
+        if count == 0 || self.reported.insert(subject, (now, 0)).is_some() {
+            return None;
         }
 
-        warnings
+        let left = format!("left {}", records(count));
+        let cause = cause_of_backlog(health);
+        if let Some(pid) = health.heir {
+            // The heir may still exec or be killed.
+            let message = format!("{left} for process {pid} to deliver: {cause}");
+            return Some(Warning { kind: WarningKind::Outage, count, message });
+        }
+
+        let lost = if health.stats.spool_memory_mode {
+            "; those that are only in memory are lost"
+        } else {
+            self.risk
+        };
+        let message = format!("{left} in the spool: {cause}{lost}");
+        Some(Warning { kind: WarningKind::Undelivered, count, message })
     }
 
     /// Passes the due warnings about lost and refused records to `warn`.

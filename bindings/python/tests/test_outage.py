@@ -1,5 +1,6 @@
 """Who waits for an outage, who delivers afterwards, and what the warnings say."""
 
+import select
 import socket
 import subprocess
 
@@ -40,7 +41,7 @@ def start_job(programs, *arguments):
     return job
 
 
-@pytest.mark.parametrize("roles", ["fork logs", "fork silent", "spawn logs", "forkserver logs"])
+@pytest.mark.parametrize("roles", ["fork logs", "spawn logs", "forkserver logs"])
 def test_the_parent_waits_for_the_server_in_place_of_its_child(programs, receiver, roles):
     job = start_job(programs, receiver.url(**{"backoff.max": "200ms"}), *roles.split())
     receiver.kill()
@@ -54,6 +55,19 @@ def test_the_parent_waits_for_the_server_in_place_of_its_child(programs, receive
     _, errors = job.communicate(timeout=PATIENCE_SECONDS)
     assert "task" in receiver.messages()
     assert "drain" not in errors
+    assert f"left 1 record for process {job.pid} to deliver" in errors
+
+
+def test_a_child_waits_itself_if_its_parent_has_not_logged(programs, receiver):
+    job = start_job(programs, receiver.url(**{"backoff.max": "200ms"}), "fork", "silent")
+    receiver.kill()
+    print(file=job.stdin, flush=True)
+    assert not select.select([job.stdout], [], [], 3)[0], "the child has ended"
+
+    receiver.start()
+    assert job.stdout.readline() == "joined\n"
+    assert receiver.messages() == ["task"]
+    job.communicate(timeout=PATIENCE_SECONDS)
 
 
 @pytest.mark.parametrize("roles", ["fork closes", "spawn closes"])

@@ -282,7 +282,6 @@ fn flush(
 
 fn request_flush(client: &dyn OpenClient) -> Option<FlushRequest> {
     client.begin_exit();
-    client.fork_chain().stop_inheriting();
     client.fork_chain().start_for_orphans();
     client.fork_chain().start_for_refusals();
     client.fork_chain().leave_redo_logs();

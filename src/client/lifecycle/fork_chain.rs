@@ -31,7 +31,7 @@ use crate::pipeline;
 use crate::pipeline::flush::Occasion;
 use crate::pipeline::source::RecordSource;
 use crate::pipeline::{
-    Descriptors, DirectWriter, HeldLogFiles, LazyOpener, Pipeline, StartError, StartOptions, survey,
+    Descriptors, DirectWriter, HeldLogFiles, Pipeline, StartError, StartOptions, survey,
 };
 use crate::primitives::clock::Clock;
 use crate::primitives::error::{Code, Error};
@@ -166,8 +166,6 @@ pub(crate) struct ForkChain {
     opener: u64,
     opener_pid: u32,
     opener_view: FileView,
-    /// Set if the client was opened without a slot, and has a server.
-    lazy_opener: Option<Arc<LazyOpener>>,
     /// Only the opener locks this, so a fork cannot leave it locked for anyone who waits.
     held_log_files: Mutex<HeldLogFiles>,
     /// Nobody waits for this mutex, because a fork can leave it locked.
@@ -206,9 +204,7 @@ impl ForkChain {
         pipeline::probe(&settings)?;
 
         let held_log_files = Mutex::new(HeldLogFiles::open(&settings));
-        let has_server = settings.all_destinations().any(|it| it.local.place.is_none());
-        let lazy_opener = has_server.then(LazyOpener::new).flatten().map(Arc::new);
-        Ok(Self { held_log_files, lazy_opener, ..Self::unstarted(settings) })
+        Ok(Self { held_log_files, ..Self::unstarted(settings) })
     }
 
     fn unstarted(settings: Arc<Settings>) -> Self {
@@ -224,7 +220,6 @@ impl ForkChain {
             opener: fork::generation(),
             opener_pid: std::process::id(),
             opener_view: FileView::current(),
-            lazy_opener: None,
             held_log_files: Mutex::new(HeldLogFiles::default()),
             open_locks: Mutex::default(),
             children_due_at: AtomicU64::new(0),
@@ -629,12 +624,10 @@ impl ForkChain {
         }
     }
 
-    /// Has the forked children wait for their own records from now on, unless we have a slot.
-    pub(super) fn stop_inheriting(&self) {
-        if let Some(opener) = &self.lazy_opener
-            && self.opener == fork::generation()
-        {
-            opener.begin_close();
+    /// Has the descendants of this process wait for their own records, because its end has begun.
+    pub(crate) fn withdraw_offer(&self) {
+        if let Some(process) = self.running() {
+            process.registry().arena().withdraw_offer();
         }
     }
 
@@ -693,7 +686,7 @@ impl ForkChain {
     /// decide. Returns whether all accepted records were acknowledged or counted as lost.
     pub(crate) fn stop(&self, deadline: Option<Duration>) -> bool {
         self.end_control();
-        self.stop_inheriting();
+        self.withdraw_offer();
         let configured = self.settings.client.close_deadline;
         if !deadline.unwrap_or(configured).is_zero() {
             self.start_for_orphans();
@@ -1000,10 +993,6 @@ impl ForkChain {
         })?;
         if self.opener == fork::generation() {
             *self.held_log_files.lock() = HeldLogFiles::default();
-        } else if let Some(opener) = &self.lazy_opener
-            && FileView::current() == self.opener_view
-        {
-            pipeline.set_opener(opener);
         }
 
         let process = ProcessState::new(pipeline, direct.clone());

@@ -90,8 +90,10 @@ impl ProcessState {
         }
     }
 
-    /// Notes that the process ends normally, so that recovery does not report a crash.
+    /// Notes that the process ends normally, so that recovery does not report a crash, and no
+    /// descendant relies on it any more.
     pub(super) fn mark_normal_end(&self) {
+        self.registry.arena().withdraw_offer();
         self.registry.arena().recorder().mark_ended();
     }
 

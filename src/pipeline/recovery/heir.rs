@@ -1,52 +1,95 @@
-//! Finds a process's *heir*: a running ancestor that will adopt its slot.
+//! Finds a process's *heir*, and the records of which it is the heir itself.
 //!
-//! A process with an heir neither waits for a failing server when it ends, nor warns of its
-//! backlog. It names the heir in its slot, whose exit then does both.
+//! A process offers to be an heir from its first record until its end begins. Its arena then says
+//! how long its exit will wait. It has threads, which adopt its descendants' slots, and a run that
+//! a verifier misses if it never ends.
+//!
+//! A process that leaves its records names the heir in its slot. If that heir ends in turn, the
+//! records fall to whichever process finds them.
+
+use std::cmp::Reverse;
+use std::time::Duration;
 
 use crate::config::Settings;
-use crate::storage::slots::SlotDirs;
-use crate::sys::memory::shared_flag::SharedFlag;
+use crate::pipeline::shared::context::DestinationContext;
+use crate::pipeline::shared::wait_rules::{
+    Circumstances, Decision, Limits, Occasion, Progress, Relatives,
+};
+use crate::primitives::ids::Moment;
+use crate::storage::inspect::rings;
+use crate::storage::slots::{Inventory, SlotDirs};
 use crate::sys::process;
 
 /// A fork server or a shell may stand between a worker and the process that has started it.
 const GENERATIONS_MAX: usize = 3;
+/// The least time between two lookups of one wait. Each lists the slots.
+const LOOKUP_INTERVAL: Duration = Duration::from_secs(1);
 
-/// A process that has opened a client without a slot. Only its forked children know of that client.
-pub(crate) struct LazyOpener {
-    token: String,
-    is_closing: SharedFlag,
+/// Returns how long the exit of a client with these `settings` waits for each of its servers.
+pub(in crate::pipeline) fn offered_wait(settings: &Settings) -> Duration {
+    let servers = settings.all_destinations().filter(|it| has_relatives(it));
+    let waits = servers.filter_map(|server| {
+        Limits::new(Occasion::Exit { is_child: false }, &Circumstances::of(server)).total
+    });
+    waits.min().unwrap_or_default()
 }
 
-impl LazyOpener {
-    /// Describes this process.
-    pub(crate) fn new() -> Option<Self> {
-        Some(Self { token: process::token(), is_closing: SharedFlag::new()? })
+/// Only a process itself can put its lines in order with its other output. A command has its own
+/// rules for its end.
+fn has_relatives(settings: &Settings) -> bool {
+    settings.local.place.is_none() && !settings.client.is_command
+}
+
+/// Makes the decisions of one wait, and notes the heir to which it leaves the records.
+pub(in crate::pipeline) struct Decider<'a> {
+    shared: &'a DestinationContext,
+    relatives: Relatives,
+    /// The token of the heir in `relatives`.
+    heir: Option<String>,
+    next_lookup: Moment,
+}
+
+impl<'a> Decider<'a> {
+    pub(in crate::pipeline) fn new(shared: &'a DestinationContext, limits: &Limits) -> Self {
+        if limits.is_end {
+            // An exit has several stages, between which the server or the heir may change.
+            shared.mailbox.set_heir(None);
+        }
+        Self { shared, relatives: Relatives::default(), heir: None, next_lookup: Moment(0) }
     }
 
-    /// Tells the children that the opener may not look for their slots again.
-    pub(crate) fn begin_close(&self) {
-        self.is_closing.set();
+    /// Takes no lock and allocates nothing, unless the `limits` are those of an end.
+    pub(in crate::pipeline) fn decide(&mut self, limits: &Limits, progress: Progress) -> Decision {
+        if limits.needs_relatives(progress) && has_relatives(&self.shared.settings) {
+            self.look_up_if_due();
+        }
+
+        let decision = limits.decide(progress, self.relatives);
+        if decision == Decision::Leave {
+            self.shared.mailbox.set_heir(self.heir.take());
+        }
+        decision
+    }
+
+    fn look_up_if_due(&mut self) {
+        let now = self.shared.clock.moment();
+        if now < self.next_lookup {
+            return;
+        }
+        self.next_lookup = now.after(LOOKUP_INTERVAL);
+
+        let inventory = SlotDirs::of(&self.shared.settings).scan_quota();
+        let (heir, heir_wait) = find(&inventory).unzip();
+        self.heir = heir;
+        self.relatives = Relatives { heir_wait, has_inherited: inventory.has_inherited_slot() };
     }
 }
 
-/// Returns the token of the heir for the destination with these `settings`.
-pub(in crate::pipeline) fn find(
-    settings: &Settings,
-    opener: Option<&LazyOpener>,
-) -> Option<String> {
-    // Only the process itself can put its lines in order with its other output.
-    if settings.local.place.is_some() || settings.client.is_command {
-        return None;
-    }
-
-    let opener = opener.filter(|opener| !opener.is_closing.is_set());
-    let inventory = SlotDirs::of(settings).scan_quota();
-    process::ancestors().take(GENERATIONS_MAX).find(|token| {
-        opener.is_some_and(|opener| opener.token == *token) || inventory.has_client_of(token)
-    })
-}
-
-/// Returns whether this process is the heir of a slot that is not delivered yet.
-pub(super) fn has_inherited(settings: &Settings) -> bool {
-    SlotDirs::of(settings).scan_quota().has_slot_left_to(&process::token())
+/// Returns the token and the offer of the nearest among the ancestors that wait longest.
+fn find(inventory: &Inventory) -> Option<(String, Duration)> {
+    let offers = process::ancestors().take(GENERATIONS_MAX).filter_map(|token| {
+        let wait = inventory.arenas_of(&token).find_map(|path| rings::offered_wait(&path))?;
+        Some((token, wait))
+    });
+    offers.min_by_key(|(_, wait)| Reverse(*wait))
 }

@@ -29,7 +29,7 @@ pub(crate) mod adoption;
 mod crash_report;
 #[cfg(feature = "cli")]
 pub(crate) mod discard;
-pub(crate) mod heir;
+pub(super) mod heir;
 mod order;
 pub(crate) mod orphan;
 #[cfg(feature = "cli")]

@@ -2,9 +2,11 @@
 
 use std::time::Duration;
 
-use crate::pipeline::recovery::heir;
+use crate::pipeline::recovery::heir::Decider;
 use crate::pipeline::shared::adoption_state::Phase;
 use crate::pipeline::shared::context::DestinationContext;
+use crate::pipeline::shared::flush_tracker::OutputState;
+use crate::pipeline::shared::wait_rules::{Decision, Limits, Progress};
 
 /// Closing or exiting stops waiting for the delivery of orphaned spools after this long without
 /// progress.
@@ -26,7 +28,25 @@ pub(in crate::pipeline) fn for_orphans(
     deadline: Duration,
     go_on: &mut dyn FnMut() -> bool,
 ) -> bool {
+    within(shared, Limits { total: Some(deadline), ..Limits::default() }, go_on)
+}
+
+/// Like [`for_orphans`], with the rules for the end of a client.
+pub(in crate::pipeline) fn for_orphans_at_end(
+    shared: &DestinationContext,
+    deadline: Duration,
+    go_on: &mut dyn FnMut() -> bool,
+) -> bool {
+    within(shared, Limits { total: Some(deadline), is_end: true, ..Limits::default() }, go_on)
+}
+
+fn within(
+    shared: &DestinationContext,
+    mut limits: Limits,
+    go_on: &mut dyn FnMut() -> bool,
+) -> bool {
     let DestinationContext { counters, clock, .. } = shared;
+    let mut decider = Decider::new(shared, &limits);
     let start = clock.moment();
     let mut last = None;
     let mut moved_at = start;
@@ -50,16 +70,14 @@ pub(in crate::pipeline) fn for_orphans(
         }
 
         let is_reading = stats.stored == 0 && is_reading(shared);
-        let timeout = if is_reading { READING_TIMEOUT } else { STALL_TIMEOUT };
-        if now.since(moved_at) >= timeout {
-            // Children have relied on this wait, so their records get the time of our own.
-            if !heir::has_inherited(&shared.settings) {
-                return false;
-            }
-            moved_at = now;
-        }
-
-        if now.since(start) >= deadline || !go_on() {
+        limits.stall = Some(if is_reading { READING_TIMEOUT } else { STALL_TIMEOUT });
+        let state = Progress {
+            waited: now.since(start),
+            stalled_for: now.since(moved_at),
+            is_failing: shared.flush_tracker.output_state() == OutputState::Failing,
+            is_in_private_memory: false,
+        };
+        if decider.decide(&limits, state) != Decision::Wait || !go_on() {
             return false;
         }
         std::thread::sleep(POLL_INTERVAL);

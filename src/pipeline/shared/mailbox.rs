@@ -14,6 +14,7 @@ use crate::pipeline::shared::thread_flags::ThreadFlags;
 use crate::pipeline::shared::work_queue::WorkQueue;
 use crate::primitives::ids::InstanceId;
 use crate::primitives::warning::{Warning, WarningKind};
+use crate::sys::process;
 use crate::sys::sync::mutex::Mutex;
 
 /// The maximum number of warnings that wait for the next health check.
@@ -45,6 +46,8 @@ pub(crate) struct Mailbox {
     /// unless the whole destination is unreachable.
     oldest_flowing_ms: AtomicU64,
     work_queue: Arc<WorkQueue>,
+    /// The token of the ancestor to which the latest wait has left the records.
+    heir: Mutex<Option<String>>,
 }
 
 impl Mailbox {
@@ -65,6 +68,7 @@ impl Mailbox {
             warnings: Mutex::default(),
             oldest_flowing_ms: AtomicU64::new(0),
             work_queue: Arc::default(),
+            heir: Mutex::default(),
         }
     }
 
@@ -162,6 +166,16 @@ impl Mailbox {
     pub(crate) fn take_slot_repair_request(&self) -> bool {
         // AcqRel: pairs with `request_slot_repair`.
         self.slot_repair_requested.swap(false, Ordering::AcqRel)
+    }
+
+    /// Returns the token of the running ancestor to which this process has left its records.
+    pub(crate) fn heir(&self) -> Option<String> {
+        let token = self.heir.lock().clone();
+        token.filter(|token| process::runs(token))
+    }
+
+    pub(crate) fn set_heir(&self, token: Option<String>) {
+        *self.heir.lock() = token;
     }
 
     pub(crate) fn losses(&self) -> MutexGuard<'_, LossTracker> {

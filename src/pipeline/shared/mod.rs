@@ -21,5 +21,6 @@ pub(crate) mod spool_handle;
 pub(crate) mod supervise;
 mod thread_flags;
 pub(crate) mod topic_metadata;
+pub(crate) mod wait_rules;
 pub(super) mod warnings;
 pub(crate) mod work_queue;

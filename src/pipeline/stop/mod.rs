@@ -190,7 +190,7 @@ impl Stopping {
 
             let shared = &destination.telemetry.shared;
             if awaits_recovery {
-                wait::for_orphans(shared, rest(), &mut || true);
+                wait::for_orphans_at_end(shared, rest(), &mut || true);
             }
             // Losses during the flush and the recovery are reported in new records.
             if awaits_recovery || shared.mailbox.losses().journal.has_unreported() {
@@ -286,7 +286,7 @@ impl StoppingDestination {
         let has_untold = ends::note_untold(shared, end.as_ref(), &mut own.slot);
         let has_records = runs && (own.writer.is_none() || !own.reader.is_drained());
         if has_records {
-            own.slot.set_heir(self.telemetry.heir());
+            own.slot.set_heir(shared.mailbox.heir());
         }
 
         let must_stay = has_untold || shared.mailbox.losses().journal.has_unreported();

@@ -1,11 +1,14 @@
-//! Reads the records that a dead process has left in its arena.
+//! Reads the arena of another process, such as the records that it has left there.
 
+use std::os::unix::fs::FileExt;
 use std::path::Path;
 use std::sync::Arc;
+use std::time::Duration;
 
 use crate::primitives::ids::InstanceId;
 use crate::ring::consumer::Limits;
-use crate::ring::{Arena, Consumer, Options, Slice};
+use crate::ring::{Arena, Consumer, Options, Slice, layout};
+use crate::sys::fs::file;
 use crate::sys::memory::mapping::Mapping;
 
 /// An arena has its own dimensions, and nothing is written to it.
@@ -39,6 +42,17 @@ impl DeadRings {
 pub(crate) fn is_of_another_boot(path: &Path) -> bool {
     let arena = Mapping::open_of_any_user(path).ok().and_then(|it| Arena::open(it, &OPTIONS).ok());
     arena.is_some_and(|arena| arena.is_of_another_boot())
+}
+
+/// Returns what the running owner of the arena at `path` has passed to [`Arena::offer_wait`], while
+/// that offer stands.
+pub(crate) fn offered_wait(path: &Path) -> Option<Duration> {
+    let mut word = [0; 8];
+    let arena = file::open_own_file(path).ok()?;
+    arena.read_exact_at(&mut word, layout::OFFERED_WAIT_AT as u64).ok()?;
+
+    let millis = u64::from_le_bytes(word).saturating_sub(1);
+    (millis > 0).then(|| Duration::from_millis(millis))
 }
 
 /// Returns the number of records that recovery would take from the rings and the flight recorder in

@@ -14,7 +14,6 @@ pub(crate) mod mapping;
 pub(crate) mod prefetch;
 pub(crate) mod reserve;
 pub(crate) mod sanitizers;
-pub(crate) mod shared_flag;
 pub(crate) mod shared_page;
 pub(crate) mod valgrind;
 

@@ -45,10 +45,14 @@ fn token_without_proc() -> String {
 /// False does not prove that it is dead, so callers then check its file locks. Nothing is known
 /// without `/proc`, or about a process of another user or PID namespace.
 pub(crate) fn runs(token: &str) -> bool {
-    let pid = token.split(' ').next().and_then(|pid| pid.parse().ok());
     token == self::token()
         || token == token_without_proc()
-        || pid.and_then(token_of).is_some_and(|current| current == token)
+        || pid_in(token).and_then(token_of).is_some_and(|current| current == token)
+}
+
+/// Returns the PID of the process that `token` identifies.
+pub(crate) fn pid_in(token: &str) -> Option<u32> {
+    token.split(' ').next()?.parse().ok()
 }
 
 /// Returns the identifying string (see `token`) of process `pid` in our PID namespace. Returns

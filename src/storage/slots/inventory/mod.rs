@@ -15,6 +15,7 @@ mod scan;
 mod searcher;
 
 use std::os::unix::fs::MetadataExt;
+use std::path::PathBuf;
 use std::rc::Rc;
 
 use crate::config::Destination;
@@ -118,21 +119,28 @@ impl Inventory {
         self.has_orphans() || (self.searcher.has_state_dir && self.at_home().any(may_be_replaced))
     }
 
-    /// Returns whether the process with this `token` has an open client that adopts our slots.
-    pub(crate) fn has_client_of(&self, token: &str) -> bool {
+    /// Returns the arenas of the clients that adopt our slots in the process with this `token`.
+    pub(crate) fn arenas_of(&self, token: &str) -> impl Iterator<Item = PathBuf> {
         let own = self.searcher.adopter.as_ref().map(|adopter| adopter.destination());
-        self.at_home().any(|slot| {
+        let clients = self.at_home().filter(move |slot| {
             slot.owner() == Some(token)
                 && !slot.slot_notes().is_adopted
                 && slot.destination() == own
                 && self.is_ours(slot)
-        })
+        });
+        clients.map(|slot| slot.recorded_ring_dir().join(ARENA_FILE))
     }
 
-    /// Returns whether a descendant has left a slot to the process with this `token`.
-    pub(crate) fn has_slot_left_to(&self, token: &str) -> bool {
-        let is_left = |slot: &Entry| slot.slot_notes().heir.as_deref() == Some(token);
-        self.at_home().any(|slot| is_left(slot) && self.is_ours(slot))
+    /// Returns whether a slot was left to this process, or to an heir that has ended since, and no
+    /// other process has taken it over.
+    pub(crate) fn has_inherited_slot(&self) -> bool {
+        let own = process::token();
+        let is_inherited = |slot: &Entry| match &slot.slot_notes().heir {
+            Some(heir) if *heir == own => true,
+            Some(heir) => !process::runs(heir) && (slot.owner() == Some(&own) || !slot.is_locked()),
+            None => false,
+        };
+        self.at_home().any(|slot| is_inherited(slot) && self.is_ours(slot))
     }
 
     /// Lists the orphans by location and instance, except those that are the concern of another

@@ -1,0 +1,197 @@
+//! Decides how long a wait for delivery lasts. It does no I/O, and reads no clock.
+//!
+//! [`Limits::new`] gives the time limits of an occasion. While records are undelivered,
+//! [`Limits::decide`] then follows the first row that applies:
+//!
+//! | Condition | Decision |
+//! |---|---|
+//! | The server is down, and the heir's exit waits at least as long as this wait would | Leave |
+//! | The total time is over | Give up |
+//! | A descendant has left its records to this process | Wait |
+//! | The destination has stalled | Give up |
+//! | Otherwise | Wait |
+//!
+//! A process's *heir* is an ancestor that will deliver its records (see `recovery::heir`). The two
+//! rows about other processes apply only when a client or its process ends.
+//!
+//! A server is *down* if every attempt to connect fails. No request is in flight then, so the heir
+//! repeats none. A server that answers slowly, with errors or not at all is not down.
+
+use std::time::Duration;
+
+use crate::config::Settings;
+
+#[cfg(test)]
+mod tests;
+
+/// A local output that writes nothing for this long is stalled.
+const LOCAL_STALL: Duration = Duration::from_secs(5);
+/// For a framework's flush, a server that acknowledges nothing for this long is stalled.
+const NETWORK_STALL: Duration = Duration::from_millis(500);
+/// The time that a failing destination gets to recover, for example by reconnecting.
+pub(crate) const RETRY_TIME: Duration = Duration::from_millis(100);
+/// The longest that a network destination delays the exit, unless `close.deadline` is set.
+pub(crate) const NETWORK_EXIT: Duration = Duration::from_secs(2);
+
+/// The occasion of a wait, which determines its limits.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Occasion {
+    /// The application has asked for a flush with this timeout.
+    Timeout(Duration),
+    /// A logging framework flushes its outputs, and holds up the others meanwhile.
+    Framework,
+    /// A log call, or a framework that flushes after each one, waits for the local outputs.
+    Record,
+    /// The same before the process probably dies, which should leave no undelivered records behind.
+    LastRecord,
+    /// The application pauses for at most this long, at a fork or between two runs.
+    Pause(Duration),
+    /// A signal is about to kill the process, whose spools already have the records.
+    Termination,
+    /// The client closes without a deadline of its own.
+    Close,
+    /// A garbage collector closes the client, possibly in the middle of a request.
+    Collection,
+    /// The process exits. With `is_child`, its running parent has opened the client.
+    Exit { is_child: bool },
+}
+
+impl Occasion {
+    /// Returns whether the client or its process ends.
+    pub(crate) fn is_end(self) -> bool {
+        matches!(self, Self::Close | Self::Exit { .. } | Self::Termination)
+    }
+}
+
+/// What the limits for a destination depend on, besides the occasion.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Circumstances {
+    pub(crate) is_local: bool,
+    /// Whether a person may read the output, who can pause for any time and can also interrupt the
+    /// process.
+    pub(crate) may_lead_to_pager: bool,
+    pub(crate) close_deadline: Duration,
+    pub(crate) is_close_deadline_set: bool,
+    /// The time for which the destination has delayed the exit so far.
+    pub(crate) exit_delay: Duration,
+    /// Whether the exit has given up on the destination, which then delays it no further.
+    pub(crate) is_abandoned: bool,
+}
+
+impl Circumstances {
+    /// Returns those of a destination whose exit has not begun, and that no person reads.
+    pub(crate) fn of(settings: &Settings) -> Self {
+        Self {
+            is_local: settings.local.place.is_some(),
+            close_deadline: settings.client.close_deadline,
+            is_close_deadline_set: settings.client.is_close_deadline_set.0,
+            ..Self::default()
+        }
+    }
+}
+
+/// When a wait for one destination gives up. `None` stands for no limit.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Limits {
+    pub(crate) total: Option<Duration>,
+    /// The limit on the time without progress.
+    pub(crate) stall: Option<Duration>,
+    /// Whether a destination that reports errors gets only [`RETRY_TIME`] without progress.
+    pub(crate) heeds_errors: bool,
+    /// See [`Occasion::is_end`].
+    pub(crate) is_end: bool,
+}
+
+/// The state of a wait whose records are not delivered yet.
+#[derive(Clone, Copy)]
+pub(crate) struct Progress {
+    pub(crate) waited: Duration,
+    pub(crate) stalled_for: Duration,
+    /// Whether writes to the local output fail, or all servers are unreachable.
+    pub(crate) is_failing: bool,
+    /// Whether some of the records are in no file, where an heir could find them.
+    pub(crate) is_in_private_memory: bool,
+}
+
+/// What a process knows of its ancestors and descendants.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Relatives {
+    /// How long the heir's exit will wait, if there is an heir.
+    pub(crate) heir_wait: Option<Duration>,
+    /// Whether records that a descendant has left are undelivered.
+    pub(crate) has_inherited: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Decision {
+    Wait,
+    /// The heir delivers the records.
+    Leave,
+    /// The records stay in the spool for the next run.
+    GiveUp,
+}
+
+impl Limits {
+    pub(crate) fn new(occasion: Occasion, of: &Circumstances) -> Self {
+        let none = Self { is_end: occasion.is_end(), ..Self::default() };
+        let total = |total| Self { total: Some(total), ..none };
+
+        match occasion {
+            Occasion::Timeout(timeout) => total(timeout),
+            _ if of.is_abandoned => total(Duration::ZERO),
+            Occasion::Pause(timeout) => Self { heeds_errors: true, ..total(timeout) },
+            Occasion::Termination => {
+                Self { heeds_errors: true, ..total(NETWORK_EXIT.min(of.close_deadline)) }
+            }
+            Occasion::Close | Occasion::Exit { .. } if of.is_close_deadline_set => {
+                total(of.close_deadline.saturating_sub(of.exit_delay))
+            }
+            Occasion::Close | Occasion::Exit { .. } if of.may_lead_to_pager => {
+                Self { heeds_errors: true, ..none }
+            }
+            _ if of.is_local => Self { stall: Some(LOCAL_STALL), heeds_errors: true, ..none },
+            Occasion::Exit { is_child } => {
+                Self { heeds_errors: is_child, ..total(NETWORK_EXIT.saturating_sub(of.exit_delay)) }
+            }
+            Occasion::Close => total(of.close_deadline),
+            Occasion::Collection => Self { heeds_errors: true, ..total(of.close_deadline) },
+            Occasion::Framework | Occasion::Record | Occasion::LastRecord => {
+                Self { stall: Some(NETWORK_STALL), heeds_errors: true, ..total(of.close_deadline) }
+            }
+        }
+    }
+
+    /// Applies the module's table.
+    pub(crate) fn decide(&self, progress: Progress, relatives: Relatives) -> Decision {
+        let is_heir_patient = relatives.heir_wait >= Some(self.total.unwrap_or(Duration::MAX));
+        let may_leave = self.is_end && is_heir_patient && !progress.is_in_private_memory;
+
+        if may_leave && progress.is_down() {
+            Decision::Leave
+        } else if self.total.is_some_and(|total| progress.waited >= total) {
+            Decision::GiveUp
+        } else if self.is_end && relatives.has_inherited {
+            Decision::Wait
+        } else if self.has_stalled(progress) {
+            Decision::GiveUp
+        } else {
+            Decision::Wait
+        }
+    }
+
+    /// Returns whether [`Limits::decide`] depends on the relatives, which are costly to look up.
+    pub(crate) fn needs_relatives(&self, progress: Progress) -> bool {
+        self.is_end && (progress.is_down() || self.has_stalled(progress))
+    }
+
+    pub(crate) fn has_stalled(&self, progress: Progress) -> bool {
+        let is_overdue = self.stall.is_some_and(|stall| progress.stalled_for >= stall);
+        is_overdue || (self.heeds_errors && progress.is_down())
+    }
+}
+
+impl Progress {
+    pub(crate) fn is_down(self) -> bool {
+        self.is_failing && self.stalled_for >= RETRY_TIME
+    }
+}

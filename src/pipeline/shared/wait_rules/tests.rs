@@ -1,0 +1,146 @@
+//! Applies the rules to seeded process trees, in simulated time.
+//!
+//! `bindings/python/tests/test_process_trees.py` runs such trees as real processes.
+
+use fastrand::Rng;
+
+use super::*;
+
+const STEP: Duration = Duration::from_millis(20);
+const DEPTH_MAX: usize = 3;
+const NEVER: Duration = Duration::from_secs(3_600);
+
+#[derive(Clone, Copy, PartialEq)]
+enum Ending {
+    Exit,
+    Close,
+    /// SIGTERM with `flush_on_signal`.
+    Termination,
+    /// SIGKILL, `_exit` or `exec`.
+    Abrupt,
+}
+
+/// What a process knows of one of its ancestors.
+#[derive(Clone, Copy)]
+struct Ancestor {
+    offer: Option<Duration>,
+    ending: Ending,
+}
+
+#[derive(Default)]
+struct Record {
+    is_left: bool,
+    is_delivered: bool,
+    /// Whether its own process could have delivered it, and no ancestor ends early.
+    is_promised: bool,
+    /// Whether the latest process to hold it has warned, or is missed by a verifier.
+    is_missed: bool,
+}
+
+struct World {
+    random: Rng,
+    now: Duration,
+    /// The server is down until then.
+    up_at: Duration,
+    latency: Duration,
+    records: Vec<Record>,
+    leaves: u32,
+}
+
+impl World {
+    fn new(seed: u64) -> Self {
+        let mut random = Rng::with_seed(seed);
+        let millis = Duration::from_millis;
+        let up_at = random.choice([0, 0, 500, 1_500, 4_000, 30_000, u32::MAX.into()]).unwrap();
+        let latency = random.choice([STEP, STEP, millis(1_300), NEVER]).unwrap();
+        Self { random, now: millis(0), up_at: millis(up_at), latency, records: vec![], leaves: 0 }
+    }
+
+    /// Runs a process, which joins its children before it ends. With `is_forked`, it uses the
+    /// client that its parent has opened. A spawned or executed program opens its own.
+    fn run(&mut self, ancestors: &[Ancestor], is_forked: bool, mut options: Circumstances) {
+        if !is_forked {
+            let seconds = self.random.choice([None, None, Some(1), Some(60)]).unwrap();
+            options.is_close_deadline_set = seconds.is_some();
+            options.close_deadline = Duration::from_secs(seconds.unwrap_or(5));
+        }
+        let endings = [Ending::Exit, Ending::Exit, Ending::Close, Ending::Termination];
+        let ending = self.random.choice([&endings[..], &[Ending::Abrupt]].concat()).unwrap();
+        let has_logged = self.random.bool();
+        let exit = Limits::new(Occasion::Exit { is_child: false }, &options);
+        let this = Ancestor { offer: exit.total.filter(|_| has_logged), ending };
+
+        let first = self.records.len();
+        for _ in 0..self.random.usize(..3) * usize::from(ancestors.len() < DEPTH_MAX) {
+            let is_child_forked = self.random.bool();
+            self.run(&[ancestors, &[this]].concat(), is_child_forked, options);
+        }
+
+        let occasion = match ending {
+            Ending::Exit => Occasion::Exit { is_child: is_forked },
+            Ending::Close => Occasion::Close,
+            Ending::Termination => Occasion::Termination,
+            Ending::Abrupt => Occasion::Timeout(Duration::ZERO),
+        };
+        if has_logged {
+            self.end(ancestors, &Limits::new(occasion, &options), first);
+        }
+    }
+
+    /// Logs a record, and waits for it and for the records from `first` on that were left.
+    fn end(&mut self, ancestors: &[Ancestor], limits: &Limits, first: usize) {
+        let start = self.now;
+        let answer_at = start.max(self.up_at) + self.latency;
+        let is_patient = !limits.heeds_errors && Some(answer_at - start) < limits.total;
+        let is_orderly = |it: &Ancestor| matches!(it.ending, Ending::Exit | Ending::Close);
+        let is_promised = is_patient && ancestors.iter().all(is_orderly);
+
+        let relatives = Relatives {
+            heir_wait: ancestors.iter().filter_map(|it| it.offer).max(),
+            has_inherited: self.records[first..].iter().any(|it| it.is_left),
+        };
+        self.records.push(Record { is_left: true, is_promised, ..Record::default() });
+
+        let mut decision = Decision::Wait;
+        while decision == Decision::Wait && self.now < answer_at {
+            let waited = self.now - start;
+            let is_failing = self.now < self.up_at;
+            let progress =
+                Progress { waited, stalled_for: waited, is_failing, is_in_private_memory: false };
+            let known =
+                if limits.needs_relatives(progress) { relatives } else { Default::default() };
+            decision = limits.decide(progress, known);
+
+            if decision != Decision::Wait && !is_failing {
+                assert!(Some(waited) >= limits.total, "a request in flight was abandoned early");
+            }
+            if decision == Decision::Wait && is_failing && relatives.heir_wait >= limits.total {
+                assert!(waited < RETRY_TIME, "a child has waited in place of its heir");
+            }
+            self.now += STEP;
+        }
+
+        self.leaves += u32::from(decision == Decision::Leave);
+        for record in self.records[first..].iter_mut().filter(|it| it.is_left) {
+            record.is_left = decision == Decision::Leave;
+            record.is_delivered = decision == Decision::Wait;
+            record.is_missed = decision == Decision::GiveUp;
+        }
+    }
+}
+
+#[test]
+fn a_record_that_its_process_could_deliver_arrives_and_no_other_is_lost_unnoticed() {
+    let mut leaves = 0;
+    for seed in 0..2_000 {
+        let mut world = World::new(seed);
+        world.run(&[], false, Circumstances::default());
+
+        for record in &world.records {
+            assert!(record.is_delivered || !record.is_promised, "seed {seed}: a record is lost");
+            assert!(record.is_delivered || record.is_missed, "seed {seed}: nobody has noticed");
+        }
+        leaves += world.leaves;
+    }
+    assert!(leaves > 200, "only {leaves} processes have left records to an heir");
+}
