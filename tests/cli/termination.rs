@@ -1,4 +1,4 @@
-//! The verdict for a container with `flush_on_signal` that a signal ends while its threads log.
+//! A container with `flush_on_signal` that a signal ends while its threads log.
 
 #![allow(unsafe_code, reason = "the standard library has no signal handlers")]
 
@@ -12,7 +12,8 @@ use std::time::Duration;
 
 use logdrive::{Client, Severity};
 
-use crate::support::test_env::{TestEnv, cat_lines, run};
+use crate::support::endpoint::Endpoint;
+use crate::support::test_env::{TestEnv, cat_lines, run, slots_below};
 use crate::support::{ReceiverProcess, process, reserved_address, wait};
 
 const HANDLER: &str = "TERMINATION_HANDLER";
@@ -63,16 +64,26 @@ fn url(env: &TestEnv, address: SocketAddr) -> String {
 
 /// Terminates the service and removes its rings. Returns the signal that has killed it.
 fn replace_container(env: &TestEnv, address: SocketAddr, handler: &str) -> Option<i32> {
+    let signal = terminate(env, &url(env, address), handler);
+    fs::remove_dir_all(env.ring_dir()).unwrap();
+    signal
+}
+
+fn terminate(env: &TestEnv, url: &str, handler: &str) -> Option<i32> {
     let mut command = Command::new(std::env::current_exe().unwrap());
     command.args(["--exact", "termination::child_process"]).current_dir(env.disk());
-    command.env(HANDLER, handler).env("LOGDRIVE_URL", url(env, address)).stdout(Stdio::null());
+    command.env(HANDLER, handler).env("LOGDRIVE_URL", url).stdout(Stdio::null());
     let mut child = command.spawn().unwrap();
     wait::until("it logs", || fs::metadata(env.file(LEDGER)).is_ok_and(|it| it.len() > 1_000));
 
     process::signal(child.id(), "TERM");
-    let status = child.wait().unwrap();
-    fs::remove_dir_all(env.ring_dir()).unwrap();
-    status.signal()
+    child.wait().unwrap().signal()
+}
+
+fn accepted_lines(env: &TestEnv) -> Vec<String> {
+    let ledger = fs::read_to_string(env.file(LEDGER)).unwrap();
+    // The signal may have cut the last write short.
+    ledger.rsplit_once('\n').unwrap().0.lines().map(str::to_owned).collect()
 }
 
 fn assert_complete(env: &TestEnv) {
@@ -81,9 +92,7 @@ fn assert_complete(env: &TestEnv) {
     assert_eq!(code, Some(0), "{}", String::from_utf8_lossy(&text));
 
     let stored: HashSet<_> = cat_lines(&dirs).into_iter().collect();
-    let ledger = fs::read_to_string(env.file(LEDGER)).unwrap();
-    // The signal may have cut the last write short.
-    for line in ledger.rsplit_once('\n').unwrap().0.lines() {
+    for line in accepted_lines(env) {
         assert!(stored.contains(line.as_bytes()), "{line} is lost");
     }
 }
@@ -117,4 +126,25 @@ fn a_flush_after_which_threads_could_log_is_no_end() {
 
     env.drain(&url(&env, receiver.address));
     assert_eq!(run("verify", &[env.receiver_dir(0)], &["--strict"]).0, Some(1));
+}
+
+#[test]
+fn an_http_server_gets_the_last_records_and_a_flight_recorder_stays_for_recovery() {
+    for (option, slots) in [("", 0), ("&level=info&recorder=debug", 1)] {
+        let env = TestEnv::new();
+        let server = Endpoint::start(|_| (200, String::new()));
+        let rings = env.ring_dir();
+        let options = format!("flush_on_signal=true&linger=10s&codec=none{option}");
+        let url = format!("http://{}/app?ring.dir={}&{options}", server.address, rings.display());
+        assert_eq!(terminate(&env, &url, "none"), Some(libc::SIGTERM));
+
+        // Beside a flight recorder, the threads log on during the wait.
+        let accepted = accepted_lines(&env);
+        let awaited = if slots == 0 { &accepted[..] } else { &accepted[..100] };
+        let stored = server.requests().concat();
+        for line in awaited {
+            assert!(stored.contains(&format!("\"{line}\"")), "{line} is lost");
+        }
+        assert_eq!(slots_below(&rings).len(), slots, "{option}");
+    }
 }

@@ -45,7 +45,7 @@ use crate::client::lifecycle::process::ProcessState;
 use crate::client::lifecycle::{
     self, clients, closers, control_watch, daemon, exit_flag, failure, increment_up_to,
 };
-use crate::pipeline::flush::{ExitOutcome, FlushRequest};
+use crate::pipeline::flush::{ExitOutcome, FlushRequest, Occasion};
 use crate::primitives::{clock, own_thread};
 use crate::sys::fs::stderr;
 use crate::sys::memory::reserve;
@@ -268,11 +268,11 @@ fn flush(
 
     let mut outcomes = Vec::new();
     for (client, request) in clients.iter().zip(requests) {
-        let is_child = client.fork_chain().is_opener_parent();
-        outcomes.push(request.map(|request| request.wait_at_exit(is_child, go_on)));
+        let occasion = Occasion::Exit { is_child: client.fork_chain().is_opener_parent() };
+        outcomes.push(request.map(|request| request.wait_at_exit(occasion, go_on)));
     }
     for request in retiring_requests {
-        request.wait_at_exit(false, go_on);
+        request.wait_at_exit(Occasion::Exit { is_child: false }, go_on);
     }
 
     // Relaxed: as above.

@@ -1,10 +1,12 @@
-//! Ends the runs of a process that SIGTERM or SIGINT is about to kill, with `flush_on_signal`.
+//! Delivers the records of a process that SIGTERM or SIGINT is about to kill, with
+//! `flush_on_signal`, and ends its runs.
 //!
 //! A flush alone proves no end, because other threads keep logging. So the pipelines are stopped as
 //! at an exit, by a helper thread. A log call that comes too late waits for the death of the
 //! process, and is thus neither accepted nor refused. If the helper gets stuck, the end stays
 //! unknown.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
@@ -53,12 +55,12 @@ pub(super) fn end_runs() {
     });
 }
 
-/// Returns the flusher of `client`, if a verifier may be waiting for the end of its run.
-fn flusher_to_end(client: &dyn OpenClient) -> Option<&Flusher> {
+/// Returns the flusher of `client`, if its servers are to be awaited.
+fn flusher_to_end(client: &dyn OpenClient) -> Option<&Arc<Flusher>> {
     let chain = client.fork_chain();
     let flusher = chain.running()?.flusher()?;
     let is_wanted = chain.settings().client.flush_on_signal && !chain.is_closed();
-    (is_wanted && flusher.may_tell_end()).then_some(flusher)
+    (is_wanted && flusher.has_network_destination()).then_some(flusher)
 }
 
 fn run_as_helper() {
@@ -68,20 +70,31 @@ fn run_as_helper() {
 
     let clients = clients::all();
     let mut flushes = Vec::new();
-    for client in clients.iter().filter(|client| flusher_to_end(client.as_ref()).is_some()) {
-        if let Some(process) = client.fork_chain().close_rings_before_death()
-            && let Some(flusher) = process.flusher()
-        {
-            flushes.push((process, flusher.request()));
+    for client in &clients {
+        let chain = client.fork_chain();
+        let Some(flusher) = flusher_to_end(client.as_ref()) else { continue };
+
+        // Recovery ships the flight recorder of a run that has not ended. Only a verifier's need
+        // for the end outweighs that.
+        let must_end = flusher.may_tell_end() || chain.settings().ring.recorder.is_none();
+        let process = if must_end { chain.close_rings_before_death() } else { chain.running() };
+        let Some(process) = process else { continue };
+
+        process.registry().arena().withdraw_offer();
+        if let Some(pipeline) = process.pipeline() {
+            pipeline.telemetry().warnings.use_stderr();
         }
+        flushes.push((process, flusher.request(), must_end));
     }
 
-    for (process, request) in flushes {
-        let is_flushed = request.wait(Occasion::Termination, &mut || {
+    for (process, request, must_end) in flushes {
+        let outcome = request.wait_at_exit(Occasion::Termination, &mut || {
             helper.step();
             true
         });
-        process.stop_at_exit(if is_flushed { STOP_TIMEOUT } else { Duration::ZERO });
+        if must_end {
+            process.stop_at_exit(if outcome.is_flushed { STOP_TIMEOUT } else { Duration::ZERO });
+        }
         helper.step();
     }
     helper.finish();
