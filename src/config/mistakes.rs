@@ -6,7 +6,7 @@
 use crate::config::error::{excerpt, nearest};
 use crate::config::settings::Settings;
 use crate::config::table::OPTIONS;
-use crate::config::{Config, URL, additional};
+use crate::config::{Config, URL, additional, parameters, url};
 use crate::outputs::local::LocalTarget;
 use crate::record::directives::LEVEL_WORDS;
 
@@ -21,6 +21,9 @@ pub(super) fn find(config: &Config) -> Vec<String> {
     let mut warnings = Vec::new();
     if let Some(origin) = &config.origin {
         warnings.extend(misplaced_options(origin.text()));
+        if let Ok(url) = url::parse(origin.text()) {
+            warnings.extend(parameters::warnings(&url.request.query));
+        }
     }
 
     warnings.extend(value(config, "level").split(',').filter_map(level_as_name));
@@ -163,6 +166,8 @@ mod tests {
         for (url, expected) in [
             ("file:///a?destination.e=file:///e?format=json&level=error", "`destination.e.level`"),
             ("https://a/t?destination.e.to=https://b/t?v=1&token=secret", "`destination.e.token`"),
+            ("http://h/in?state=secret", "`state` is no option, and is sent to the server"),
+            ("http://h/in?flush_on_signl=true", "did you mean `flush_on_signal`?"),
             ("stdout://?level=warm", "write warn, or warm=trace"),
             ("stdout://?level=info,Silent", "write off"),
             ("stdout://?level=info,Db:debug", "write Db=debug"),
@@ -191,6 +196,7 @@ mod tests {
             "file:///a?destination.e=file:///e&level=info",
             "stdout://?level=WARNING,db,hyper::client,shop::error,warm=trace",
             "stdout://?redact=pin, password&level=warn , db = debug",
+            "http://h/in?origin=live&http.query=state%3Dlive",
             "file:///100%25/a%20b.log",
         ] {
             assert_eq!(warnings(url), "", "{url}");

@@ -4,12 +4,11 @@
 //! syntax. An error never includes an authority with a user part, which may hold a password.
 
 use crate::config::error::{ConfigError, excerpt, nearest};
-use crate::config::option::DESTINATION_PREFIX;
 use crate::config::percent::{decode, escape_fields, escape_time_formats};
 use crate::config::table::OPTIONS;
 use crate::config::target::{Target, parse_hosts};
 use crate::config::value::Confidential;
-use crate::config::{endpoint, local, quoting};
+use crate::config::{endpoint, local, parameters, quoting};
 use crate::outputs::SCHEMES;
 use crate::outputs::api::{OTLP_PATH, Paths};
 use crate::outputs::local::LocalTarget;
@@ -66,7 +65,7 @@ pub(super) fn parse(url: &str) -> Result<Url, ConfigError> {
     let (topic, options, request) = match target.scheme.api {
         Some(api) => {
             let (path, topic) = endpoint::split(api.paths, path, is_prefixed);
-            let (options, query) = split_query(query)?;
+            let (options, query) = parameters::split(query)?;
             (topic, options, request(path, query)?)
         }
         None if path.is_empty() => {
@@ -249,46 +248,6 @@ fn problem<T>(text: String) -> Result<T, ConfigError> {
 
 const NEXT_BROKER: &str = ",kafka+ssl://";
 const URL_BYTES_MAX: usize = 64 << 10;
-
-/// Splits a query into logdrive's options and the server's parameters.
-///
-/// A name that resembles an option is an error: the server would ignore it silently.
-fn split_query(query: &str) -> Result<(String, String), ConfigError> {
-    let names = || OPTIONS.iter().map(|spec| spec.name);
-    let mut options = Vec::new();
-    let mut forwarded = Vec::new();
-    for pair in query.split('&').filter(|pair| !pair.is_empty()) {
-        let name = decode(pair.split('=').next().unwrap_or_default())?;
-        if names().any(|option| option == name) || name.starts_with(DESTINATION_PREFIX) {
-            options.push(pair);
-            continue;
-        }
-
-        let group = match name.split('.').next() {
-            Some("ssl") => Some("tls"),
-            Some("header" | "headers") => Some("http"),
-            group => group,
-        };
-        // Earlier versions have passed on names that resemble AWS's options, like `aws_region`.
-        let names = || names().filter(|option| !option.starts_with("aws."));
-        let hint = match nearest(&name, names()) {
-            Some(option) => format!("did you mean `{option}`?"),
-            None if names().any(|option| option.split('.').next() == group) => {
-                "docs/configuration.md lists all options.".to_owned()
-            }
-            None => {
-                forwarded.push(pair);
-                continue;
-            }
-        };
-
-        return Err(ConfigError::Url(format!(
-            "unknown option `{}`; {hint} To send it to the server, use http.query",
-            quoting::name(&name)
-        )));
-    }
-    Ok((options.join("&"), forwarded.join("&")))
-}
 
 /// Hides a text that should have been `NAME=VALUE`, except for a start that resembles an option's
 /// name. It may be the rest of the previous value.

@@ -48,6 +48,10 @@ fn a_path_is_a_topic_or_an_endpoint() {
             "elasticsearch 9200 /a/b/_bulk?pipeline=x shop",
         ),
         ("elasticsearch+https://h/shop/_bulk", "elasticsearch 443 /shop/_bulk? shop"),
+        (
+            "http://h/in?state=a&watermarks=b&timezone=c",
+            "http 80 -?state=a&watermarks=b&timezone=c in",
+        ),
         ("elasticsearch+http://h/shop", "elasticsearch 80 -? shop"),
     ] {
         assert_eq!(summary(&settings(url, &[]).unwrap()), expected, "{url}");
