@@ -103,7 +103,8 @@ fn the_rings_of_all_clients_share_one_budget() {
         assert!((20..20_000).contains(&accepted.count()), "each client has some room");
         client.log(Severity::Warn, "the reserve has room").unwrap();
         let free = free_percent(&mount.dir());
-        assert!(free >= 60, "the rings leave {free} %");
+        // The budget is 24 MiB, and the clients' own shares are 15 MiB in all.
+        assert!(free >= 38, "the rings leave {free} %");
     }
     for client in clients {
         client.close(Duration::ZERO).unwrap_err();

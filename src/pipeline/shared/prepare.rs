@@ -24,7 +24,7 @@ use crate::outputs::session::Routing;
 use crate::outputs::transport::host;
 use crate::pipeline::shared::topic_metadata::TopicMetadata;
 use crate::primitives::ids::StreamId;
-use crate::ring::arena::budget::{Budget, Measurement};
+use crate::ring::arena::budget::{Budget, Guarantee, Measurement};
 use crate::ring::{Arena, DestinationInfo};
 use crate::storage::slots::{Slot, SlotDirs};
 use crate::storage::{slots, spool};
@@ -44,7 +44,7 @@ const SPARSE_ARENA_BYTES_MAX: u64 = 64 * MIB;
 const VOLUME_ARENA_BYTES_MAX: u64 = 24 * MIB;
 /// The smallest useful arena.
 const ARENA_BYTES_MIN: u64 = MIB;
-/// The size to which a sparse arena can grow even if others have used up the rings' budget.
+/// The size to which a sparse arena can grow even if the tmpfs is short of space.
 const GUARANTEED_ARENA_BYTES: u64 = 512 * KIB;
 /// The largest default quota of a spool on tmpfs.
 const SPOOL_BYTES_MAX: u64 = 64 * MIB;
@@ -391,7 +391,7 @@ impl TmpfsBudget {
         !(self.is_crowded() && self.is_short())
     }
 
-    /// Returns the default size of an arena that cannot share the rings' budget.
+    /// Returns the size that an arena gets without the rings' budget.
     fn fixed_arena_bytes(&self) -> u64 {
         let own = self.common_bytes() / 8 / self.slots;
         SPARSE_ARENA_BYTES_MAX.min(own).min(self.free_bytes / 4).max(ARENA_BYTES_MIN)
@@ -436,8 +436,13 @@ impl TmpfsBudget {
     pub(super) fn ring_budget(&self, dir: &Path, arena: &Arena) -> Budget {
         // Unlike the slot, the root directory stays within reach after `setuid`.
         let root = slots::root_above(dir).unwrap_or(dir);
-        let guaranteed_bytes = GUARANTEED_ARENA_BYTES.max(2 * arena.record_bytes_max() as u64);
-        Budget::new(root, guaranteed_bytes, self.measurement())
+        let guarantee = Guarantee {
+            bytes_min: GUARANTEED_ARENA_BYTES.max(2 * arena.record_bytes_max() as u64),
+            // A killed process keeps its part of the budget until it is recovered.
+            share_bytes: self.fixed_arena_bytes(),
+            others_bytes: self.others_bytes(),
+        };
+        Budget::new(root, guarantee, self.measurement())
     }
 
     fn is_crowded(&self) -> bool {

@@ -27,7 +27,7 @@ pub(in crate::pipeline) fn update(arena: &Arena, dir: &Path) -> bool {
     if let Some(budget) = allocator.budget()
         && !(is_short || is_large || has_changed(budget.measurement(), &system))
     {
-        allocator.limit_growth(budget.room_at(system.free_bytes));
+        allocator.limit_growth(budget, system.free_bytes);
         return false;
     }
 

@@ -20,21 +20,38 @@ pub(crate) struct Measurement {
     pub(crate) free_bytes_min: u64,
 }
 
+/// How far an arena may grow however little is left of the budget.
+#[derive(Clone, Copy)]
+pub(crate) struct Guarantee {
+    /// The size that it may always have.
+    pub(crate) bytes_min: u64,
+    /// The size that it may have while the tmpfs has more than `others_bytes` free.
+    pub(crate) share_bytes: u64,
+    pub(crate) others_bytes: u64,
+}
+
+impl Guarantee {
+    /// Returns the guaranteed size of an arena with `own_bytes`, while the tmpfs has `free_bytes`.
+    pub(super) fn at(self, own_bytes: u64, free_bytes: u64) -> u64 {
+        let room_bytes = free_bytes.saturating_sub(self.others_bytes);
+        self.share_bytes.min(own_bytes.saturating_add(room_bytes)).max(self.bytes_min)
+    }
+}
+
 /// One arena's view of the budget. Its fields are hints, and publish no other data.
 pub(crate) struct Budget {
     /// A directory on the tmpfs.
     dir: CString,
-    /// The size to which the arena may grow however little is left.
-    pub(super) guaranteed_bytes: u64,
+    pub(super) guarantee: Guarantee,
     free_bytes: AtomicU64,
     free_bytes_min: AtomicU64,
 }
 
 impl Budget {
-    pub(crate) fn new(dir: &Path, guaranteed_bytes: u64, measurement: Measurement) -> Self {
+    pub(crate) fn new(dir: &Path, guarantee: Guarantee, measurement: Measurement) -> Self {
         Self {
             dir: CString::new(dir.as_os_str().as_bytes()).unwrap_or_default(),
-            guaranteed_bytes,
+            guarantee,
             free_bytes: measurement.free_bytes.into(),
             free_bytes_min: measurement.free_bytes_min.into(),
         }
@@ -53,18 +70,18 @@ impl Budget {
     }
 
     /// Returns what is left of the budget while the tmpfs has `free_bytes`.
-    pub(crate) fn room_at(&self, free_bytes: u64) -> u64 {
+    pub(super) fn room_at(&self, free_bytes: u64) -> u64 {
         free_bytes.saturating_sub(self.measurement().free_bytes_min)
     }
 
-    /// Returns what is left now, or `None` if the budget is ample or the tmpfs is out of sight, as
-    /// after `chroot`. Async-signal-safe.
-    pub(super) fn measure_room(&self) -> Option<u64> {
+    /// Returns the free space now, or `None` if the budget is ample or the tmpfs is out of sight,
+    /// as after `chroot`. Async-signal-safe.
+    pub(super) fn measure_free(&self) -> Option<u64> {
         if self.measurement().free_bytes_min == 0 {
             return None;
         }
 
         let _errno = errno::save();
-        Some(self.room_at(FileSystem::at(&self.dir).ok()?.free_bytes))
+        Some(FileSystem::at(&self.dir).ok()?.free_bytes)
     }
 }
