@@ -1,11 +1,12 @@
 //! Clients in the small shared memory of a container.
 
+use std::fs::File;
 use std::path::Path;
 use std::process::Command;
 use std::sync::Barrier;
 use std::time::Duration;
 
-use logdrive::Severity;
+use logdrive::{Client, Severity};
 
 use crate::delivered;
 use crate::delivered::Delivered;
@@ -109,6 +110,32 @@ fn the_rings_of_all_clients_share_one_budget() {
     for client in clients {
         client.close(Duration::ZERO).unwrap_err();
     }
+}
+
+#[test]
+fn a_client_keeps_its_share_beside_rings_that_hold_the_budget_and_names_them() {
+    let mount = Mount::new(Kind::Tmpfs);
+    let env = TestEnv::with_rings_in(mount.dir().join("rings"));
+    let options = format!("name=shop&codec=gzip&spool.dir={}", env.spool_dir().display());
+    let url = env.url(&[reserved_address()], &options);
+    let (sender, warnings) = std::sync::mpsc::channel();
+    let builder = Client::builder().url(&url);
+    let client =
+        builder.on_warning(move |it| drop(sender.send(it.message.clone()))).open().unwrap();
+
+    // What a killed process of another name leaves: a sparse arena that has grown.
+    let slot = env.ring_dir().join("job/@slots").join("1".repeat(32));
+    std::fs::create_dir_all(&slot).unwrap();
+    std::fs::write(slot.join("arena"), vec![1; 24 << 20]).unwrap();
+    File::options().append(true).open(slot.join("arena")).unwrap().set_len(64 << 20).unwrap();
+
+    let line = Vec::from_iter((0..15_000_u32).map(|it| b'a' + (it * it / 7 % 26) as u8));
+    let accepted = (0..20_000).take_while(|_| client.log(Severity::Info, &line).is_ok()).count();
+    assert!((300..20_000).contains(&accepted), "{accepted} records fit");
+
+    client.close(Duration::ZERO).unwrap_err();
+    let refusal = warnings.try_iter().find(|it| it.contains("ring_full")).unwrap();
+    assert!(refusal.contains("the rings of other processes hold 24 MiB"), "{refusal}");
 }
 
 /// Returns the free space that `df` reports.

@@ -414,6 +414,11 @@ impl TmpfsBudget {
         (self.common_bytes() - self.spool_bytes()).min(half.max(unclaimed_bytes / 4))
     }
 
+    /// Returns how many bytes the sparse arenas have taken, and their budget.
+    pub(super) fn ring_usage(&self) -> (u64, u64) {
+        (self.ring_bytes, self.all_rings_bytes())
+    }
+
     /// Returns whether the rings' budget is running out while several processes share it.
     pub(super) fn is_contended(&self) -> bool {
         self.slots > 1 && self.ring_bytes > self.all_rings_bytes() / 2

@@ -5,6 +5,7 @@ use std::path::Path;
 use crate::pipeline::shared::prepare::TmpfsBudget;
 use crate::ring::Arena;
 use crate::ring::arena::budget::Measurement;
+use crate::storage::slots;
 use crate::sys::fs::file::FileSystem;
 
 /// A smaller change of the free space is not worth a listing of all slots.
@@ -37,6 +38,21 @@ pub(in crate::pipeline) fn update(arena: &Arena, dir: &Path) -> bool {
         allocator.allow_growth(false);
     }
     tmpfs.is_contended()
+}
+
+/// Explains why the arena in the slot directory `dir` is small, if other processes are the cause.
+pub(super) fn describe_neighbours(dir: &Path) -> Option<String> {
+    let own_bytes = slots::grown_arena_bytes(dir)?;
+    let (taken_bytes, budget_bytes) = TmpfsBudget::of(dir)?.ring_usage();
+    let others_bytes = taken_bytes.saturating_sub(own_bytes);
+
+    (others_bytes > budget_bytes / 4).then(|| {
+        format!(
+            "the rings of other processes hold {} MiB of shared memory, and a killed process keeps \
+             its rings until its next run or `logdrive drain`",
+            others_bytes >> 20
+        )
+    })
 }
 
 fn has_changed(before: Measurement, system: &FileSystem) -> bool {

@@ -10,9 +10,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::config::Settings;
-use crate::pipeline::shared::advice;
 use crate::pipeline::shared::context::DestinationContext;
+use crate::pipeline::shared::{advice, ring_budget};
 use crate::primitives::warning::{Warning, WarningKind, WarningSink};
+use crate::ring::Refusal;
 use crate::stats::monitor::{Check, Monitor};
 use crate::stats::{Counters, Health};
 use crate::storage::slots::SlotDirs;
@@ -237,12 +238,20 @@ impl Warnings {
     }
 }
 
-/// Adds the destination's label to `warning`, and the command that delivers waiting records.
+/// Adds the destination's label to `warning`, and what only the slots show: the command that
+/// delivers waiting records, or why the rings are full.
 fn with_context(mut warning: Warning, of: &DestinationContext) -> Warning {
     if warning.kind == WarningKind::Undelivered && warning.count > 0 {
         let slot_dirs = SlotDirs::of(&of.settings);
         let command = advice::drain(Some(&slot_dirs.spool), &slot_dirs.name);
         warning.message = format!("{}; {}", warning.message, advice::to_deliver(&command));
+    }
+
+    if warning.kind == WarningKind::Refused && warning.message.contains(Refusal::RingFull.name()) {
+        let dir = SlotDirs::of(&of.settings).location().ring_dir(of.instance);
+        if let Some(cause) = ring_budget::describe_neighbours(&dir) {
+            warning.message = format!("{}; {cause}", warning.message);
+        }
     }
 
     // A refused call concerns all destinations.

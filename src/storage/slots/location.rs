@@ -36,7 +36,7 @@ impl Location {
         if self.is_current_layout { application_dir.join(SLOTS_DIR) } else { application_dir }
     }
 
-    pub(super) fn ring_dir(&self, instance: InstanceId) -> PathBuf {
+    pub(crate) fn ring_dir(&self, instance: InstanceId) -> PathBuf {
         self.folder(&self.ring).join(instance.to_string())
     }
 

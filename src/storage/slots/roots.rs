@@ -117,8 +117,8 @@ pub(crate) fn arenas_beside(dir: &Path) -> Vec<u64> {
     arenas
 }
 
-/// Returns `None` if the `slot` has no arena.
-fn grown_arena_bytes(slot: &Path) -> Option<u64> {
+/// Returns what the arena of `slot` takes from the rings' budget, or `None` if it has no arena.
+pub(crate) fn grown_arena_bytes(slot: &Path) -> Option<u64> {
     let arena = fs::metadata(slot.join(ARENA_FILE)).ok()?;
     let bytes = arena.blocks() * BLOCK_BYTES;
 
