@@ -9,8 +9,10 @@ import logging
 import os
 import re
 import select
+import socket
 import subprocess
 import sys
+import threading
 from textwrap import dedent
 
 import pytest
@@ -195,6 +197,22 @@ def test_a_pipe_gets_the_bytes_of_its_stream(options, is_blocking):
             return output.read()
 
     assert written_by(logdrive.Handler) == written_by(logging.StreamHandler)
+
+
+def test_the_timeout_of_a_socket_ends_the_call():
+    ours, peer = socket.socketpair()
+    ours.settimeout(0.01)
+    stream = ours.makefile("w")
+    failures = []
+    with ours, peer, logging_to(stream, warnings=False) as (logger, handler):
+        handler.handleError = lambda record: failures.append(sys.exc_info()[0])
+        caller = threading.Thread(target=lambda: [logger.error("x" * 100_000) for _ in range(10)], daemon=True)
+        caller.start()
+        caller.join(PATIENCE_SECONDS)
+        peer.close()
+        with contextlib.suppress(OSError):
+            stream.close()
+    assert set(failures) == {TimeoutError}
 
 
 def test_a_patched_write_gets_the_line(programs):

@@ -24,7 +24,11 @@ _PIECE_CHARS = 400
 def writer_for(stream: Any) -> Callable[[str], None] | None:
     """Returns a function that writes and flushes a text, or None if the stream's own methods are to be used."""
     try:
-        if os.name != "posix" or stream.seekable():
+        file = stream
+        for layer in ("stream", "buffer", "raw"):
+            file = getattr(file, layer, file)
+        # Any other kind, such as a socket with a timeout, decides itself how long to wait.
+        if os.name != "posix" or not isinstance(file, io.FileIO) or file.seekable():
             return None
         pipe = _Pipe(stream)
     except Exception:
