@@ -199,6 +199,23 @@ def test_a_pipe_gets_the_bytes_of_its_stream(options, is_blocking):
     assert written_by(logdrive.Handler) == written_by(logging.StreamHandler)
 
 
+def test_a_line_on_a_full_pipe_stays_whole_beside_another_writer():
+    reading, writing = os.pipe()
+    long = "x" * 250_000
+    with open(reading) as output, open(writing, "w") as stream, logging_to(stream) as (logger, _):
+        writers = [
+            threading.Thread(target=logger.error, args=(long,)),
+            threading.Thread(target=lambda: [logging.StreamHandler(stream).handle(logging.makeLogRecord({"msg": "short"})) for _ in range(100)]),
+        ]
+        writers[0].start()
+        wait_until(lambda: not select.select([], [writing], [], 0)[1], "the pipe is full")
+        writers[1].start()
+        sizes = [len(output.readline()) for _ in range(101)]
+        for writer in writers:
+            writer.join()
+    assert sizes == [len(long) + 1, *[6] * 100]
+
+
 def test_the_timeout_of_a_socket_ends_the_call():
     ours, peer = socket.socketpair()
     ours.settimeout(0.01)

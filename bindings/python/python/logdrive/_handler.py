@@ -257,7 +257,8 @@ class Handler(_native.RecordHandler, logging.Handler):
         """Saves the line of a signal handler that has interrupted a write to the same stream."""
         if self._stream is None or not str(error).startswith("reentrant call"):
             raise error
-        _pipe.write_all(self._stream.fileno(), text.encode(self._stream.encoding, "backslashreplace"))
+        with open(self._stream.fileno(), "wb", buffering=0, closefd=False) as file:
+            _pipe.write_all(file, text.encode(self._stream.encoding, "backslashreplace"))
 
     def _send(self, given: logging.LogRecord) -> None:
         is_custom = _originals.has_custom_format(self)

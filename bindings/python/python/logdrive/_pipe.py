@@ -35,19 +35,30 @@ def writer_for(stream: Any) -> Callable[[str], None] | None:
         # A stream needs no method but `write`, and the others are the application's code.
         return None
 
-    if pipe.is_plain():
-        return pipe.write_to_file
+    if _is_plain(stream):
+        return pipe.write_to_buffer
     return None if pipe.is_blocking else pipe.write_to_stream
 
 
-def write_all(descriptor: int, data: bytes) -> None:
-    """Writes as to a blocking descriptor."""
-    rest = memoryview(data)
-    while rest:
+def write_all(file: Any, data: bytes) -> None:
+    """Writes to a binary file as if its descriptor were blocking."""
+    while True:
         try:
-            rest = rest[os.write(descriptor, rest) :]
-        except BlockingIOError:
-            _wait_for_room(descriptor)
+            data = data[file.write(data) :]
+        except BlockingIOError as error:
+            data = data[error.characters_written :]
+        if not data:
+            return
+        _wait_for_room(file.fileno())
+
+
+def _is_plain(stream: Any) -> bool:
+    """Returns whether a stream only encodes each text, and passes it to its buffer."""
+    # An encoding that makes bytes of an empty text has a byte order mark.
+    if type(stream) is not io.TextIOWrapper or "".encode(stream.encoding):
+        return False
+    # No attribute shows the argument `newline`.
+    return not any(isinstance(it, str) and it in ("\r", "\r\n") for it in gc.get_referents(stream))
 
 
 def _wait_for_room(descriptor: int) -> None:
@@ -61,38 +72,19 @@ class _Pipe:
     """A text stream on a descriptor that can be full."""
 
     def __init__(self, stream: Any) -> None:
-        buffer: Any = getattr(stream, "buffer", None)
-        self._file: Any = buffer.raw if type(buffer) is io.BufferedWriter else buffer
         self._stream = stream
-        self._attributes = vars(stream)
-        self._descriptor: int = stream.fileno()
         # As last seen, because asking for each line would take a system call.
-        self.is_blocking = os.get_blocking(self._descriptor)
+        self.is_blocking = os.get_blocking(stream.fileno())
 
-    def is_plain(self) -> bool:
-        """Returns whether the stream only encodes each text, and passes it to its descriptor."""
-        if type(self._stream) is not io.TextIOWrapper or type(self._file) is not io.FileIO:
-            return False
-
-        has_byte_order_mark = bool("".encode(self._stream.encoding))
-        # No attribute shows the argument `newline`.
-        translates_newlines = any(isinstance(it, str) and it in ("\r", "\r\n") for it in gc.get_referents(self._stream))
-        return not has_byte_order_mark and not translates_newlines
-
-    def write_to_file(self, text: str) -> None:
-        """Writes below the stream's buffers, where a short write can be seen."""
-        if "write" in self._attributes:
+    def write_to_buffer(self, text: str) -> None:
+        """Unlike the text stream, its buffer reports a short write. Its lock keeps the line whole."""
+        if "write" in vars(self._stream):
             # The application has patched the stream.
-            self.write_to_stream(text)
-            return
+            return self.write_to_stream(text)
 
         self._flush()
-
-        data = text.encode(self._stream.encoding, self._stream.errors)
-        count = self._file.write(data)
-        if count != len(data):
-            self.is_blocking = os.get_blocking(self._descriptor)
-            write_all(self._descriptor, data[count:])
+        write_all(self._stream.buffer, text.encode(self._stream.encoding, self._stream.errors))
+        self._flush()
 
     def write_to_stream(self, text: str) -> None:
         """Gives the stream only as much as its descriptor takes at once."""
@@ -101,7 +93,7 @@ class _Pipe:
 
         for start in range(0, len(text), size or 1):
             if not self.is_blocking:
-                _wait_for_room(self._descriptor)
+                _wait_for_room(self._stream.fileno())
             self._stream.write(text[start : start + size])
             self._flush()
 
@@ -109,7 +101,7 @@ class _Pipe:
         while True:
             # On a full descriptor, a flush can discard what `print` has left in the stream.
             if not self.is_blocking:
-                _wait_for_room(self._descriptor)
+                _wait_for_room(self._stream.fileno())
 
             try:
                 self._stream.flush()
