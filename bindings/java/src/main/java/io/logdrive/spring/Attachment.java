@@ -6,6 +6,7 @@ import io.logdrive.internal.AppenderCore;
 import java.lang.ref.WeakReference;
 import java.util.ArrayList;
 import java.util.List;
+import org.springframework.context.ApplicationContext;
 import org.springframework.core.env.Environment;
 
 /** The one appender that the applications of this process share. The newest that sets a URL or turns it off decides. */
@@ -91,9 +92,7 @@ final class Attachment {
   /** Keeps these settings in force until {@link #forget}. Null removes the appender. */
   static synchronized void request(Object owner, Settings settings) {
     REQUESTS.add(new Request(owner, settings));
-    if (settings == null && root != null) {
-      root.detach();
-    }
+    restore(false);
   }
 
   /** Returns whether the owner had a request. The appender stays as it is. */
@@ -112,6 +111,29 @@ final class Attachment {
   static synchronized boolean overrules(Settings settings) {
     Request current = currentRequest();
     return current != null && current.settings != null && !agree(current.settings, settings);
+  }
+
+  /** Returns the settings of the newest context in the same hierarchy that wants the appender, or null. */
+  static synchronized Settings settingsOfHierarchy(ApplicationContext context) {
+    Settings newest = null;
+    for (Request request : REQUESTS) {
+      Object owner = request.owner.get();
+      boolean isRelated = owner instanceof ApplicationContext && topOf((ApplicationContext) owner) == topOf(context);
+      if (isRelated && request.settings != null) {
+        newest = request.settings;
+      }
+    }
+    return newest;
+  }
+
+  private static ApplicationContext topOf(ApplicationContext context) {
+    return context.getParent() == null ? context : topOf(context.getParent());
+  }
+
+  /** Returns whether the request in force wants the appender. */
+  static synchronized boolean isWanted() {
+    Request current = currentRequest();
+    return current != null && current.settings != null;
   }
 
   /** Returns the oldest request that agrees with the newest, so that a child context does not rename the service, or null. */

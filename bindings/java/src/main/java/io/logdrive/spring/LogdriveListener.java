@@ -64,7 +64,8 @@ public final class LogdriveListener implements ApplicationListener<SpringApplica
 
   /** Catches the first records. It reports nothing, because an initializer may still add properties. */
   private void attachEarly(SpringApplication application, ConfigurableEnvironment environment) {
-    if (isAuxiliary(environment)) {
+    // Only the initializers show whether the context that has the appender is this one's parent.
+    if (isAuxiliary(environment) || Attachment.isWanted()) {
       return;
     }
 
@@ -95,10 +96,18 @@ public final class LogdriveListener implements ApplicationListener<SpringApplica
 
     boolean hasEarlyRequest = Attachment.forget(application);
     Settings settings = Settings.of(context.getEnvironment());
-    if (settings != null && attachOrExplain(application, settings)) {
+    boolean isTurnedOff = Settings.isTurnedOff(context.getEnvironment());
+    Settings inherited = Attachment.settingsOfHierarchy(context);
+
+    if (inherited != null && (isTurnedOff || settings != null && !settings.keeps(inherited))) {
+      Attachment.warn(
+          "a Spring context cannot overrule its parent or a sibling, so this one's logdrive.* and logging.logdrive.* properties "
+              + "are ignored, and its records are sent with their settings; set the properties in the parent");
+      request(context, inherited);
+    } else if (settings != null && attachOrExplain(application, settings)) {
       request(context, settings);
       warnOfSettings(context.getEnvironment(), settings);
-    } else if (hasEarlyRequest || Settings.isTurnedOff(context.getEnvironment())) {
+    } else if (hasEarlyRequest || isTurnedOff) {
       request(context, null);
     }
     warnOfIgnoredProperties(context.getEnvironment());

@@ -17,6 +17,7 @@ import java.net.http.HttpResponse;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.ArrayList;
+import java.util.Collections;
 import java.util.HashMap;
 import java.util.HashSet;
 import java.util.List;
@@ -40,6 +41,7 @@ class SpringBootIT {
   private static final long PATIENCE_SECONDS = 5 * Program.PATIENCE_SECONDS;
   private static final Pattern ADDRESS = Pattern.compile("listening on ([\\d.:]+)\"");
   private static final String GAP_WARNING = "may be missing";
+  private static final String HIERARCHY_WARNING = "cannot overrule its parent or a sibling";
   private static final String ROUTES = "--logging.config=classpath:routes-" + FRAMEWORK + ".xml";
   private static final ObjectMapper JSON = new ObjectMapper();
 
@@ -82,6 +84,17 @@ class SpringBootIT {
   private void runJob(int status, String... arguments) throws IOException, InterruptedException {
     start("job.Job", Stream.concat(Stream.of(arguments), Stream.of("--logdrive.url=" + receiver.url())).toArray(String[]::new));
     awaitExit(status);
+  }
+
+  /** Like {@link #runJob}, for another main class and one of its scenarios. */
+  private void runScenario(String main, String scenario, String... arguments) throws IOException, InterruptedException {
+    Stream<String> common = Stream.of("-Dscenario=" + scenario, "--logdrive.url=" + receiver.url());
+    start(main, Stream.concat(common, Stream.of(arguments)).toArray(String[]::new));
+    awaitExit(0);
+  }
+
+  private long warnings(String part) {
+    return read("stderr").lines().filter(line -> line.startsWith("logdrive: ") && line.contains(part)).count();
   }
 
   private void awaitAddress() throws InterruptedException {
@@ -320,6 +333,50 @@ class SpringBootIT {
 
     assertEquals(List.of("step: first", "step: resumed", "step: resumed"), steps());
     assertEquals(2, read("stderr").lines().filter(it -> it.contains("a process has one appender")).count(), this::output);
+  }
+
+  @Test
+  void aChildDoesNotOverruleItsParent() throws Exception {
+    runScenario("job.Hierarchy", "children");
+
+    List<String> steps = steps();
+    for (String step : List.of("step: starting", "step: open", "step: closed")) {
+      assertEquals(6, Collections.frequency(steps, step), step);
+    }
+    assertEquals(4, warnings(HIERARCHY_WARNING), this::output);
+    assertEquals(0, warnings("a process has one appender"), this::output);
+    receiver.verified();
+  }
+
+  @ParameterizedTest
+  @ValueSource(booleans = {false, true})
+  void aSiblingDoesNotOverruleAnEarlierOne(boolean hasBootstrapContext) throws Exception {
+    runScenario("job.Hierarchy", "siblings", "-Dspring.cloud.bootstrap.enabled=" + hasBootstrapContext);
+
+    assertEquals(List.of("step: closed", "step: open"), steps());
+    assertEquals(2, warnings(HIERARCHY_WARNING), this::output);
+  }
+
+  @Test
+  void aChildCanAddRedaction() throws Exception {
+    runScenario("job.Hierarchy", "redacting");
+
+    assertTrue(receiver.record("step: open").contains("\"card\":\"[REDACTED]\""));
+  }
+
+  @Test
+  void theManagementContextAndANamedContextChangeNothing() throws Exception {
+    start("shop.Shop", "--logdrive.url=" + receiver.url(), "--management.server.port=0", "--management.server.address=127.0.0.1");
+    awaitAddress();
+
+    request("GET", "/client");
+    request("GET", "/order/1");
+    process.destroy();
+    awaitExit(143);
+
+    assertReceiverHasTheConsole();
+    assertEquals(2, console().stream().filter(it -> it.startsWith("Tomcat started on port")).count(), this::output);
+    assertEquals(0, warnings(""), this::output);
   }
 
   @Test
