@@ -29,6 +29,7 @@ use crate::tools::sidecar::files::reconcile::{TIME_SLACK, reconcile};
 use crate::tools::sidecar::files::rules::Rule;
 use crate::tools::sidecar::files::store::Store;
 use crate::tools::sidecar::files::table::{Generation, Table};
+use crate::tools::sidecar::files::unseen::Fingerprinted;
 use crate::tools::sidecar::files::watch::Watcher;
 use crate::tools::sidecar::files::{Now, SECOND, listing, names, retire, rules, start, unseen};
 use crate::tools::sidecar::kubernetes::PodMetadata;
@@ -75,8 +76,8 @@ pub(crate) struct Tailer {
     /// What must be committed before the shutdown is complete. `None` until the scan at shutdown.
     goals: Option<Goals>,
     coverage: Coverage,
-    /// The first checkpoint number that was unused when all directories were last listed.
-    first_new: u32,
+    /// The generations that had a fingerprint when all directories were last listed.
+    fingerprinted: Fingerprinted,
     store_problem: Option<String>,
     /// The generations whose last read failed, with the reason.
     read_failures: BTreeMap<u32, String>,
@@ -131,7 +132,7 @@ impl Tailer {
     ) -> Self {
         Self {
             control,
-            first_new: table.next_number(),
+            fingerprinted: Fingerprinted::of(&table),
             coverage: Coverage::resume(table.read_time),
             table,
             store,
@@ -455,14 +456,19 @@ impl Tailer {
             return;
         }
         if let Some(since) = self.coverage.on_listed(listing.unreadable.is_empty())
-            && let Some(dir) =
-                unseen::find(listing, &self.rules, &self.table, since..now.wall, self.first_new)
+            && let Some(dir) = unseen::find(
+                listing,
+                &self.rules,
+                &self.table,
+                since..now.wall,
+                &self.fingerprinted,
+            )
         {
             let seconds = now.wall.saturating_sub(since).div_ceil(SECOND);
             self.control.notify(&dir, &Notice::Unobserved { seconds });
         }
         if listing.unreadable.is_empty() {
-            self.first_new = self.table.next_number();
+            self.fingerprinted = Fingerprinted::of(&self.table);
         }
         self.coverage.on_scanned(&self.table, is_conclusive, now);
     }

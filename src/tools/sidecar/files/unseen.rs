@@ -3,8 +3,10 @@
 //! An unchanged directory proves that none has. However, every restart of a pod changes the pods'
 //! directory. After a short time, a change therefore counts only if it removed something unknown.
 //!
-//! A path without wildcards needs no such guess while it has the same file as before.
+//! A path without wildcards needs no such guess while it has the same file as before. Only a
+//! fingerprint shows that: a file that was empty may have been filled and truncated since.
 
+use std::collections::BTreeSet;
 use std::fs::{self, Metadata};
 use std::ops::Range;
 use std::os::unix::fs::MetadataExt;
@@ -15,7 +17,7 @@ use std::time::{Duration, UNIX_EPOCH};
 use crate::tools::sidecar::files::checkpoint::Stamp;
 use crate::tools::sidecar::files::listing::Listing;
 use crate::tools::sidecar::files::rules::Rule;
-use crate::tools::sidecar::files::table::Table;
+use crate::tools::sidecar::files::table::{Generation, Table};
 use crate::tools::sidecar::files::{SECOND, globs};
 
 /// The longest ordinary restart, which may include the download of an image.
@@ -25,17 +27,37 @@ const CLEANUP_DELAY_MAX: u64 = 120 * SECOND;
 /// How much older than its directory's modification a new entry can be.
 const CREATION_SLACK: u64 = SECOND / 50;
 
-/// Returns a directory that may have held an unknown file in the time `unobserved`. The generations
-/// with numbers from `first_new` on were not known before that time.
+/// The generations that had a fingerprint at some time.
+pub(super) struct Fingerprinted {
+    /// The first checkpoint number that was unused.
+    first_new: u32,
+    /// The checkpoint numbers of the files that were empty.
+    empty: BTreeSet<u32>,
+}
+
+impl Fingerprinted {
+    pub(super) fn of(table: &Table) -> Self {
+        let empty = table.iter().filter(|known| known.saved.head.length == 0);
+        let empty = empty.map(|known| known.saved.number).collect();
+        Self { first_new: table.next_number(), empty }
+    }
+
+    fn contains(&self, known: &Generation) -> bool {
+        known.saved.number < self.first_new && !self.empty.contains(&known.saved.number)
+    }
+}
+
+/// Returns a directory that may have held an unknown file in the time `unobserved`. `before` was
+/// taken at the start of that time.
 pub(super) fn find(
     listing: &Listing,
     rules: &[Arc<Rule>],
     table: &Table,
     unobserved: Range<u64>,
-    first_new: u32,
+    before: &Fingerprinted,
 ) -> Option<PathBuf> {
     let mut doubtful = rules.to_vec();
-    doubtful.retain(|rule| !has_same_file(rule, table, first_new));
+    doubtful.retain(|rule| !has_same_file(rule, table, before));
     if doubtful.len() == rules.len() {
         return changed_directory(listing, rules, table, unobserved).cloned();
     }
@@ -45,14 +67,14 @@ pub(super) fn find(
     changed_directory(&listing, &doubtful, table, unobserved).cloned()
 }
 
-/// Returns whether `rule` names one path, which still has a generation from before `first_new`.
-fn has_same_file(rule: &Rule, table: &Table, first_new: u32) -> bool {
+/// Returns whether `rule` names one path, which still has a generation of `before`.
+fn has_same_file(rule: &Rule, table: &Table, before: &Fingerprinted) -> bool {
     let path = rule.pattern.as_str();
     if globs::has_wildcard(path) {
         return false;
     }
 
-    let mut older = table.at(Path::new(path)).filter(|known| known.saved.number < first_new);
+    let mut older = table.at(Path::new(path)).filter(|known| before.contains(known));
     older.any(|known| known.location.is_some() && !known.is_rotated)
 }
 

@@ -98,7 +98,7 @@ fn a_short_absence_is_a_pause_if_something_unknown_was_removed() {
 fn other_files_raise_no_doubt_about_a_literal_path_that_has_the_same_file() {
     for (glob, text, is_rotated, is_doubtful) in [
         ("app.log", LINE, false, false),
-        ("app.log", "", false, false),
+        ("app.log", "", false, true),
         ("{app.log,other/*.log}", LINE, false, false),
         ("app.log", LINE, true, true),
         ("{app.log,absent.log}", LINE, false, true),
