@@ -18,7 +18,7 @@ static NOTIFICATIONS: AtomicU32 = AtomicU32::new(0);
 #[derive(Default)]
 pub(crate) struct Notices {
     /// The option `warnings`.
-    is_enabled: bool,
+    pub(crate) is_enabled: bool,
     /// A bit set, indexed by `Code` number, of the refusal reasons that have already occurred. Only
     /// the first refusal for each reason causes an immediate warning.
     reported: AtomicU32,

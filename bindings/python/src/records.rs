@@ -357,7 +357,10 @@ impl RecordHandler {
             return Ok(false);
         }
 
-        let text = slf.call_method1(intern!(py, "format"), (record,))?;
+        let text = slf.call_method1(intern!(py, "format"), (record,)).inspect_err(|_| {
+            let level = fields_of(record).and_then(|fields| level_number(&fields));
+            output.logger.get()._count_invalid(level.unwrap_or(INFO));
+        })?;
         let mut line = None;
         if options.writes_lines {
             let whole = text.add(slf.getattr(intern!(py, "terminator"))?)?;
@@ -473,14 +476,16 @@ impl<'a, 'py> Output<'a, 'py> {
         let mut defects = Defects::default();
         let options = AdapterApi::of(&client.core).options();
         let mut attributes = Attributes::new(&mut buffer, &mut defects, options.sends_types);
-        let message = describe(options, &mut attributes)?;
+        let count = |_: &PyErr| logger._count_invalid(level);
+        let message = describe(options, &mut attributes).inspect_err(count)?;
         if let Some((format, Event::Record(fields))) = line {
-            format.annotate(fields, &message)?;
+            format.annotate(fields, &message).inspect_err(count)?;
         }
 
-        let line = line.map(|(format, event)| format.line(py, event, &message)).transpose()?;
+        let line = line.map(|(format, event)| format.line(py, event, &message));
+        let line = line.transpose().inspect_err(count)?;
         let text = match &message {
-            Content::Object(object) => Text::of(object)?,
+            Content::Object(object) => Text::of(object).inspect_err(count)?,
             Content::Utf8(bytes) => Text::Borrowed(bytes),
         };
         let structured = Structured { fields: attributes.fields(), time, text: text.bytes() };

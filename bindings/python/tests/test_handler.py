@@ -251,6 +251,22 @@ def test_errors_go_to_handle_error(client, receiver, log, handler, monkeypatch):
     assert [text for _, text, _ in arrived(client, receiver)] == ["next"]
 
 
+@pytest.mark.parametrize("formatter", [None, logging.Formatter("%(name)s %(message)s"), type("Own", (logging.Formatter,), {})()])
+@pytest.mark.parametrize("options", [{}, {"thread_name": True}])
+def test_a_record_that_cannot_be_formatted_is_counted(receiver, formatter, options):
+    handler = logdrive.Handler(receiver.url(level="info"), warnings=False, **options)
+    handler.setFormatter(formatter)
+    handler.handleError = lambda record: None
+    log = logging.Logger("shop")
+    log.addHandler(handler)
+    log.error("%d", "x")
+    log.debug("%d", "below the level")
+    log.info("next")
+    assert handler.target.flush(30) is False
+    assert handler.target.stats()["refused"] == {"invalid": 1}
+    handler.close()
+
+
 def test_a_bad_extra_costs_its_value_and_is_said_once(client, receiver, log, handler, monkeypatch):
     class Broken:
         def __str__(self):

@@ -54,7 +54,7 @@ class Logger:
     _client: Client
     _topic: str
     _sends_types = _shows_colour = _shows_location = _shows_thread = _writes_lines = _writes_only_lines = False
-    _has_lent_console = _has_outputs = _is_console = False
+    _has_lent_console = _has_outputs = _is_console = _warns = False
     _recorder = "off"
     _bound: Mapping[str, str] = MappingProxyType({})
 
@@ -140,6 +140,9 @@ class Logger:
 
     def _level_override(self, may_start: bool) -> str | None:
         return None
+
+    def _count_invalid(self, level: int) -> None:
+        pass
 
     def _expect_lines(self) -> None:
         pass

@@ -261,6 +261,21 @@ class Handler(_native.RecordHandler, logging.Handler):
             _pipe.write_all(file, text.encode(self._stream.encoding, "backslashreplace"))
 
     def _send(self, given: logging.LogRecord) -> None:
+        try:
+            arguments = self._formatted(given)
+        except Exception:
+            self._count_invalid(given)
+            raise
+        self._write(*arguments)
+
+    def _count_invalid(self, record: logging.LogRecord) -> None:
+        """Counts a record that cannot be formatted, unless the application has disabled its call."""
+        level = getattr(record, "levelno", None)
+        if not hasattr(record, _formatting.OWN_LEVEL_FIELD):
+            self.target._count_invalid(level if isinstance(level, int) else logging.INFO)
+
+    def _formatted(self, given: logging.LogRecord) -> tuple[logging.LogRecord, str, bool, bool, str | bytes | None]:
+        """Returns the arguments for `_write`."""
         is_custom = _originals.has_custom_format(self)
         record = given if is_custom else _events.unpacked(given)
         masking = _masking.Masking(self.target) if self._redacts else None
@@ -286,9 +301,8 @@ class Handler(_native.RecordHandler, logging.Handler):
         if self._extras is None and sends_extras and record is given and "extra" in vars(record):
             record = self._without_hidden_values(record, line is not None)
         if self._thread_name:
-            self._write(_with_thread(record, sends_extras), text, True, is_line, line)
-        else:
-            self._write(record, text, sends_extras, is_line, line)
+            return _with_thread(record, sends_extras), text, True, is_line, line
+        return record, text, sends_extras, is_line, line
 
     def _without_hidden_values(self, record: logging.LogRecord, has_line: bool) -> logging.LogRecord:
         """Returns a copy without the bound values that loguru's format may mask, or else the record itself."""
