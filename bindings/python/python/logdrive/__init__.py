@@ -5,8 +5,8 @@
     with logdrive.Client("receivers://127.0.0.1:9092/app-logs?name=shop") as log:
         log.info("request served", path="/cart", status=200)
 
-Use `logdrive.Handler` with the `logging` module, `logdrive.structlog` with structlog, and
-`logdrive.loguru` with loguru.
+Use `logdrive.follow` or `logdrive.Handler` with the `logging` module, `logdrive.structlog` with
+structlog, and `logdrive.loguru` with loguru.
 """
 
 # A program may call `chroot` next, so all that clients and handlers need is imported here.
@@ -26,6 +26,7 @@ from logdrive._errors import (
     TooManyStreamsError,
     UnavailableError,
 )
+from logdrive._follow import Follower, follow
 from logdrive._handler import Handler
 from logdrive._native import VERSION as __version__
 from logdrive._native import Logger
@@ -43,6 +44,7 @@ __all__ = [
     "ConfigurationError",
     "DeliveryWarning",
     "Error",
+    "Follower",
     "Handler",
     "InvalidArgumentError",
     "LoggedRecord",
@@ -54,6 +56,7 @@ __all__ = [
     "__version__",
     "accelerate",
     "basicConfig",
+    "follow",
     "request_id",
     "why_not_accelerated",
 ]

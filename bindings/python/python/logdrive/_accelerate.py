@@ -19,7 +19,7 @@ from __future__ import annotations
 import functools
 import logging
 
-from logdrive import _native, _obstacles, _originals, _temporary, _warnings
+from logdrive import _native, _observing, _originals, _roles, _temporary, _warnings
 from logdrive._types import DeliveryWarning
 
 _LEVELS = (logging.DEBUG, logging.INFO, logging.WARNING, logging.ERROR, logging.CRITICAL)
@@ -75,6 +75,8 @@ def why_not_accelerated(logger: logging.Logger | str | None = None, level: int |
         return "logdrive.accelerate() is not in effect"
     if type(accelerator) is not _native.Accelerator:
         return "`Logger._log` is patched"
+    if _observing.follower is not None:
+        return "logdrive.follow needs every record"
     return accelerator._obstacle(logger, level) if level in _LEVELS else "the level is not a standard one"
 
 
@@ -84,10 +86,14 @@ def warn_if_useless() -> None:
     # Without the native module, a warning has said so.
     if not _was_called or _has_warned or not isinstance(_native.Accelerator, type):
         return
+    # `basicConfig` has made the call, and `follow` needs every record.
+    if _observing.follower is not None:
+        return
+
     first = None
     for logger in _temporary.loggers():
         for level in _enabled_levels(logger):
-            ours = [it for it in _obstacles.handlers_of(logger, level) if isinstance(it, _native.RecordHandler)]
+            ours = [it for it in _roles.handlers_of(logger, level) if isinstance(it, _native.RecordHandler)]
             # A handler with `delay` opens at its first record, which calls this again.
             if ours and not any(getattr(it, "_path_to_empty", None) for it in ours):
                 reason = why_not_accelerated(logger, level)

@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable
 from types import TracebackType
 
-from logdrive import _exit, _native, _warnings
+from logdrive import _environment, _exit, _native, _warnings
 from logdrive._errors import UnavailableError
 from logdrive._types import DeliveryWarning
 
@@ -113,6 +114,14 @@ class Client(_native.Client):
         """Pickles the configuration and level. Another process opens its own client, once."""
         return _reopen, (*self._opened_with, self._level_name())
 
+    def _addresses(self) -> list[str]:
+        """Returns the URL of each destination as it was spelled, without its options."""
+        url, options = self._opened_with
+        urls = [url or options.get("url") or _environment.variable("LOGDRIVE_URL")]
+        urls += re.findall(r"[?&]destination\.\w+=([^&]*)", urls[0])
+        urls += [value for name, value in options.items() if name.startswith("destination") and "://" in str(value)]
+        return [address_of(it) for it in urls]
+
     def _level_name(self) -> str:
         return _LEVELS[self._level]
 
@@ -140,6 +149,11 @@ class SharedClient(Client):
         client = SharedClient(url, on_warning=self._on_warning, _before_opening=before_opening, **options)
         client.set_level(self._level_name())
         return client
+
+
+def address_of(url: str) -> str:
+    """Returns a URL without its options."""
+    return url.partition("?")[0].rstrip("/")
 
 
 def _reopen(url: str | None, options: dict[str, Any], level: str | None = None) -> Client:

@@ -64,23 +64,23 @@ def recall(name: str, fields: dict[str, Any]) -> Any:
 
 
 def _store(key: object) -> None:
+    global _clean_at
     values = {name: read() for name, read in list(_readers.items())}
     if type(key) is float and any(values.values()):
         _contexts[id(key)] = (key, values)
         if len(_contexts) >= _clean_at:
-            _clean()
+            _clean_at = remove_dead(_contexts)
 
 
-def _clean() -> None:
-    """Removes the entries of records that no longer exist, so live records bound the table."""
-    global _clean_at
-    unshared = _references((float(len(_contexts)), {}))
-    for key in list(_contexts):
-        entry = _contexts.get(key)
-        if entry is not None and _references(entry) <= unshared:
-            _contexts.pop(key, None)
-    _clean_at = max(2 * len(_contexts), _GROWTH_MIN)
+def remove_dead(table: dict[int, Any]) -> int:
+    """Removes the entries of records that no longer exist, so live records bound the table.
 
-
-def _references(entry: tuple[float, dict[str, Any]]) -> int:
-    return sys.getrefcount(entry[0])
+    Each entry is a tuple that starts with the record's key. Returns the size at which to call it again.
+    """
+    count = sys.getrefcount
+    unshared = (float(len(table)),)
+    references_min = count(unshared[0])
+    for number in list(table):
+        if count(table.get(number, unshared)[0]) <= references_min:
+            table.pop(number, None)
+    return max(2 * len(table), _GROWTH_MIN)

@@ -297,6 +297,24 @@ def Accelerator(original: Callable[..., None], bypass: object) -> Callable[..., 
     return original
 
 
+def Observer(original: Callable[..., Any], begin: Callable[..., Any]) -> Callable[..., Any]:
+    """Returns a `handle` that calls `begin` first, and afterwards what that has returned."""
+
+    def handle(handler: logging.Handler, record: logging.LogRecord) -> Any:
+        finish = begin(handler, record)
+        if finish is None:
+            return record
+
+        accepted = False
+        try:
+            accepted = original(handler, record)
+            return accepted
+        finally:
+            finish(handler, record, accepted)
+
+    return handle
+
+
 def _severity(level: int | str) -> int:
     """The place in `_NAMES` of a level of logging, or of a name."""
     if isinstance(level, int):

@@ -19,6 +19,7 @@ from logdrive import (
     _loguru_format,
     _masking,
     _native,
+    _observing,
     _originals,
     _pipe,
     _standard_arguments,
@@ -82,6 +83,8 @@ class Handler(_native.RecordHandler, logging.Handler):
     # Whether a plain formatter makes only the line of a file or stream, and not the message too.
     _keeps_message = False
     _has_warned_of_format = False
+    # Whether it is the handler behind `follow`.
+    _is_follower = False
 
     def __init__(
         self,
@@ -133,6 +136,7 @@ class Handler(_native.RecordHandler, logging.Handler):
         is_standard = translated.is_standard or (translated.is_inferred and target._is_console)
         self._has_standard_line = is_standard and target._writes_lines
         self.target = target
+        self._addresses = target._addresses() if isinstance(target, Client) else []
         self.flush_timeout = flush_timeout
         location = location or target._shows_location
         thread_name = thread_name or target._shows_thread
@@ -150,6 +154,8 @@ class Handler(_native.RecordHandler, logging.Handler):
         # Without a formatter, the fast path would write logdrive's line instead of the standard one.
         if not self._has_standard_line:
             self._offer_fast_path()
+        if not self._is_follower:
+            _observing.expect_our_handlers()
         _levels.register(self)
         if target._sends_types:
             _trace.capture_at_creation()
@@ -175,7 +181,10 @@ class Handler(_native.RecordHandler, logging.Handler):
     def _offer_fast_path(self) -> None:
         if not self._prints_itself and not self._has_late_mixin() and _originals.is_plain(_originals.default_formatter()):
             needs_emit = self._extras is False or self._thread_name or IS_SUBINTERPRETER
-            self._enable_fast_path(_originals.Originals(self, _HANDLE, _EMIT), needs_emit)
+            self._enable_fast_path(self._describe_originals(), needs_emit)
+
+    def _describe_originals(self) -> _originals.Originals:
+        return _originals.Originals(self, _HANDLE, _EMIT)
 
     def _has_late_mixin(self) -> bool:
         """Returns whether a subclass has a base whose `handle` the native one would shadow."""

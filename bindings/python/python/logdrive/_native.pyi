@@ -16,6 +16,7 @@ __all__ = [
     "Following",
     "Hook",
     "Logger",
+    "Observer",
     "RecordHandler",
     "Rules",
     "_dump_for_exception",
@@ -155,6 +156,12 @@ class Hook:
     def __new__(cls, original: object, level: int | None, capture: Capture) -> Self: ...
     def __get__(self, target: object, owner: type | None = None, /) -> Callable[..., None]: ...
     def __call__(self, *positional: Any, **keywords: Any) -> None: ...
+
+@final
+class Observer:
+    def __new__(cls, original: Callable[..., Any], begin: Callable[[Any, logging.LogRecord], object]) -> Self: ...
+    def __get__(self, handler: object, owner: type | None = None, /) -> Callable[..., Any]: ...
+    def __call__(self, *positional: Any, **keywords: Any) -> Any: ...
 
 @final
 class Following:

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from logging import DEBUG, NOTSET, Logger, root
 
-from logdrive import _loguru_levels, _native, _temporary
+from logdrive import _loguru_levels, _native, _observing, _roles, _temporary
+from logdrive._roles import handlers_of
 from logdrive._wanted import NUMBERS, OFF
 
 TYPE_CHECKING = False
@@ -82,20 +83,12 @@ def _of_thresholds(sources: list[Any], lowest: int) -> str | None:
     return "logging.disable hides it" if root.manager.disable >= lowest else None
 
 
-def handlers_of(start: Logger, level: int) -> list[Any]:
-    """Returns the handlers that get a logger's records of this level."""
-    found = []
-    logger: Logger | None = None if start.disabled else start
-    while logger is not None:
-        found += [it for it in list(logger.handlers) if isinstance(it.level, int) and level >= it.level]
-        logger = logger.parent if logger.propagate else None
-    return found
-
-
 def _reaches_any(logger: Logger, level: int, are_attached: bool) -> bool:
     handlers = handlers_of(logger, level)
     if are_attached:
         return any(isinstance(handler, _native.RecordHandler) for handler in handlers)
+    if _observing.follower is not None:
+        return any(_roles.of(handler) is not _roles.DISCARDER for handler in handlers)
     return any(map(_may_wrap, handlers))
 
 

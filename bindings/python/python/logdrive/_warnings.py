@@ -50,7 +50,7 @@ def issue(warning: DeliveryWarning, stacklevel: int = 1) -> None:
     if getattr(warnings.showwarning, "__module__", None) in ("warnings", "_py_warnings"):
         copy_if_redirected(str(warning))
     else:
-        _write_to_real_stderr(str(warning))
+        write_to_real_stderr(str(warning))
 
 
 def issue_or_print(warning: DeliveryWarning, stacklevel: int) -> None:
@@ -66,7 +66,7 @@ def copy_if_redirected(text: str) -> None:
     # `catch_warnings(record=True)` installs a list's method. Its caller, such as pytest, shows the warnings.
     is_recorded = isinstance(getattr(getattr(warnings, "_showwarnmsg_impl", None), "__self__", None), list)
     if not is_recorded and _is_redirected():
-        _write_to_real_stderr(text)
+        write_to_real_stderr(text)
 
 
 def _is_redirected() -> bool:
@@ -88,7 +88,7 @@ def _descriptor(stream: Any) -> int | None:
     return descriptor
 
 
-def _write_to_real_stderr(text: str) -> None:
+def write_to_real_stderr(text: str) -> None:
     """Uses `sys.stderr` if the process has no other."""
     real = _descriptor(sys.__stderr__)
     with contextlib.suppress(OSError, ValueError):

@@ -1,0 +1,221 @@
+"""`logdrive.follow`, and the client behind it. `_observing` decides which records it gets."""
+
+from __future__ import annotations
+
+import logging
+import os
+import sys
+from collections.abc import Callable
+
+from logdrive import (
+    _environment,
+    _events,
+    _exit,
+    _formatting,
+    _masking,
+    _observing,
+    _originals,
+    _uncaught,
+    _warnings,
+)
+from logdrive._client import Client, address_of
+from logdrive._errors import ConfigurationError
+from logdrive._handler import Handler, _with_thread
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from typing import Any
+
+# `logdrive.pth` names it too. It does not start with `LOGDRIVE_`, because programs in other
+# languages share the environment, and take such a variable for a mistyped option.
+_VARIABLE = "PYTHON_LOGDRIVE_URL"
+
+_has_process_hooks = False
+
+
+def follow(url: str | None = None, **options: Any) -> Follower:
+    """Sends each record that the program's own handlers write to `url`, once.
+
+    Call it at any point of the start. It is on no logger, so no configuration of `logging` removes
+    it. Setting `PYTHON_LOGDRIVE_URL` has the same effect. `options` are those of `Handler`, and
+    `record_origin` is on if there is a `name`. An invalid URL or option raises ConfigurationError.
+
+    Without arguments, it returns the current follower, or else reads `LOGDRIVE_URL`. A second call
+    with other arguments replaces the first, and warns if it names another destination.
+
+    The first handler that accepts a record decides what is sent, after its filters. With a plain
+    `logging.Formatter`, that is the message with its extras and exception. Any other formatter may
+    hide data, so its line is the message, and `extras=True` is needed for the extras. What a handler
+    changes in its `emit` or its stream is not seen, nor is a `handle` that replaces the standard one.
+
+    A record is left to a `Handler` that sends it to the same address, spelled alike. The handlers of
+    Sentry, OpenTelemetry, pytest and Django's error mail count only on a logger that reaches no other.
+
+    Uncaught exceptions are sent as FATAL, unless the program's own hook logs them. Those of threads
+    are not sent if a later `threading.excepthook` does not call the earlier one.
+    """
+    current = _observing.follower
+    if current is not None and (url, options) in ((None, {}), (current._url, current._options)):
+        current._open()
+        return current
+
+    url = url or _environment.variable(_VARIABLE) or _environment.variable("LOGDRIVE_URL")
+    if not url:
+        raise ConfigurationError(f"follow has no destination; pass a URL, or set {_VARIABLE}")
+
+    follower = Follower(url, options)
+    follower._open()
+    _start(follower)
+    if current is None:
+        return follower
+
+    current._close_unless_stalled()
+    if current._address != follower._address:
+        follower._open().warn(f"follow has replaced {current._address} with {follower._address}; use only one URL")
+    return follower
+
+
+def start_from_variable() -> None:
+    """Runs at the start of the interpreter. The client opens later, when the program is known."""
+    url = _environment.variable(_VARIABLE)
+    if url and _observing.follower is None:
+        _start(Follower(url, {}))
+
+
+class Follower:
+    """What `follow` returns."""
+
+    def __init__(self, url: str, options: dict[str, Any]) -> None:
+        self._url = url
+        self._options = options
+        self._address = address_of(url)
+        self._output: _Output | None = None
+
+    @property
+    def client(self) -> Client:
+        """The client that delivers the records, for example for its `stats`."""
+        client = self._open()._own
+        assert client is not None, "a handler with a URL has its own client"
+        return client
+
+    def flush(self, timeout: float | None = None) -> bool:
+        """Waits for delivery, and returns whether nothing was lost, as `Client.flush` does."""
+        return self.client.flush(timeout)
+
+    def stop(self, timeout: float | None = None) -> bool:
+        """Stops following and closes the client. Returns the result of a last `flush`.
+
+        An exit flushes without this call.
+        """
+        if _observing.follower is self:
+            _observing.stop()
+
+        is_flushed = self.flush(timeout)
+        self._close_unless_stalled()
+        return is_flushed
+
+    def _open(self) -> _Output:
+        if self._output is None:
+            # Without a name, the client would warn of an option that the user has not set.
+            has_name = self._is_set("name") or _environment.variable("OTEL_SERVICE_NAME")
+            defaults: dict[str, Any] = {"record_origin": True} if has_name and not self._is_set("record.origin") else {}
+            self._output = _Output(self._url, **defaults, **self._options)
+        return self._output
+
+    def _is_set(self, option: str) -> bool:
+        keyword = option.replace(".", "_")
+        is_in_url = f"&{option}=" in self._url.replace("?", "&")
+        return is_in_url or keyword in self._options or bool(_environment.variable(f"LOGDRIVE_{keyword.upper()}"))
+
+    def _try_open(self) -> _Output | None:
+        """Ends the following if the variable's client cannot open, so that the program runs on."""
+        try:
+            return self._open()
+        except Exception as error:
+            _observing.stop()
+            _warnings.write_to_real_stderr(f"logdrive: no records are sent to {_VARIABLE}: {error}")
+            return None
+
+    def _close_unless_stalled(self) -> None:
+        if self._output is not None:
+            Handler.close(self._output)
+
+
+class _Output(Handler):
+    """The handler behind a follower. It is on no logger."""
+
+    _is_follower = True
+
+    def send_line(self, record: logging.LogRecord, line_of: Callable[[logging.LogRecord], object]) -> None:
+        """Sends a record with another handler's line as its message."""
+        try:
+            line = _formatting.text(line_of(record))
+            if self._redacts:
+                masking = _masking.Masking(self.target)
+                masking.record(_events.unpacked(record))
+                line = masking.scan(line)
+        except Exception:
+            self._count_invalid(record)
+            raise
+
+        if self._thread_name:
+            self._write(_with_thread(record, bool(self._extras)), line, True, True)
+        else:
+            self._write(record, line, bool(self._extras), True)
+
+    def close(self) -> None:
+        """Does nothing: `dictConfig` closes every handler that exists, which would end the run."""
+
+    def handleError(self, record: logging.LogRecord) -> None:  # noqa: N802
+        """Writes only a line, because the program's handler has printed the traceback of the same error."""
+        self._report(record, "error", _formatting.text(sys.exc_info()[1]))
+
+    def warn(self, message: str) -> None:
+        """Writes a line to standard error, past any redirection to the log."""
+        if self.target._warns:
+            _warnings.write_to_real_stderr(f"logdrive: {message}")
+
+    def _report(self, record: logging.LogRecord, kind: str, error: Exception | str) -> None:
+        if self._reports.due(kind):
+            self.warn(f"cannot log a record as it was given: {_formatting.text(error)}")
+
+    def _open_again(self) -> None:
+        """A stopped follower stays closed, even if another thread was about to send."""
+
+    def _handle_formatted(self, record: logging.LogRecord) -> None:
+        self.emit(record)
+
+    def _follow_levels(self) -> None:
+        super()._follow_levels()
+        # The follower may be older than the import of uvicorn.
+        _exit.hook_uvicorn()
+
+    def _describe_originals(self) -> _originals.Originals:
+        originals = super()._describe_originals()
+        # `Handler.handle` is replaced by our own hook, which hides nothing.
+        originals.base_handle = originals.default_formatter
+        return originals
+
+
+def _start(follower: Follower) -> None:
+    global _has_process_hooks
+    _observing.start(follower)
+    if _has_process_hooks:
+        return
+
+    _has_process_hooks = True
+    _uncaught.install(_send_uncaught)
+    if hasattr(os, "register_at_fork"):
+        # A parent delivers what its children leave only if it has a client.
+        os.register_at_fork(before=_current_output)
+
+
+def _current_output() -> _Output | None:
+    follower = _observing.follower
+    return None if follower is None else follower._try_open()
+
+
+def _send_uncaught(record: logging.LogRecord) -> None:
+    output = _current_output()
+    if output is not None:
+        output.handle(record)

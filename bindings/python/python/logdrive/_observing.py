@@ -1,0 +1,205 @@
+"""Observes `logging.Handler.handle`, and decides which records go to the follower, and in which form.
+
+`_begin` runs before each call and returns what runs after it. Neither raises an `Exception`.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Callable
+from functools import partial
+from logging import Formatter, Logger, LogRecord, root
+
+from logdrive import _formatting, _native, _originals, _roles, _sent, _uncaught
+from logdrive._roles import FORWARDER, OURS, TOOL, WRITER
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from typing import Any
+
+    from logdrive._follow import Follower
+
+    # Its arguments are the handler, the record and the result of `handle`.
+    _Finish = Callable[[Any, LogRecord, Any], None]
+
+_FORMAT = _originals.known(logging.Handler, "format")
+_lacks_methods = frozenset(_originals.FORMATTER_METHODS).isdisjoint
+
+follower: Follower | None = None
+# Our replacement of `Handler.handle` and the method that it calls, while it is installed.
+_hook: tuple[object, object] | None = None
+# Whether the program has created a `logdrive.Handler`. Until then, no record needs to look for one.
+_has_our_handlers = False
+
+
+def start(new: Follower) -> None:
+    """Sends to this follower from now on."""
+    global follower, _hook
+    follower = new
+    if _hook is None:
+        original = logging.Handler.handle
+        _hook = (_native.Observer(original, _begin), original)
+        setattr(logging.Handler, "handle", _hook[0])
+
+
+def stop() -> None:
+    """Sends nothing more. The hook stays in place if it has been wrapped in turn."""
+    global follower, _hook
+    follower = None
+    if _hook is not None and vars(logging.Handler).get("handle") is _hook[0]:
+        setattr(logging.Handler, "handle", _hook[1])
+        _hook = None
+
+
+def expect_our_handlers() -> None:
+    """Notes that a `logdrive.Handler` may get records."""
+    global _has_our_handlers
+    _has_our_handlers = True
+
+
+def _begin(handler: Any, record: LogRecord) -> _Finish | None:
+    """Returns None if the handler is to be skipped."""
+    try:
+        if follower is None:
+            return _ignore
+        if record.exc_info:
+            _uncaught.note_logged(record.exc_info[1])
+
+        role = _roles.of_class(type(handler))
+        if role is FORWARDER:
+            return _begin_forwarding(handler, record)
+        if role is OURS and _is_sent_by(handler, record):
+            # It is behind a queue if the record has been sent. Its other destinations still need it.
+            return _ignore if _sent.leave(record) or len(handler._addresses) > 1 else None
+        if role is not WRITER and not _is_writing(handler, role, record):
+            return _ignore
+        if _has_our_handlers and any(_is_sent_by(it, record) for it in _handlers_beside(handler, record)):
+            return _ignore
+
+        if role is OURS and (handler._redacts or _originals.has_custom_format(handler)):
+            return partial(_send, line_of=lambda it: handler._redacted_line(_formatting.copied(it), handler.format))
+
+        # The follower's handler notices a patch of the class `Formatter` itself.
+        formatter = handler.formatter
+        is_standard = formatter is None or (type(formatter) is Formatter and _lacks_methods(vars(formatter)))
+        if is_standard and getattr(handler.format, "__func__", None) is _FORMAT:
+            return _send
+        return _Lines.begin(handler, record)
+    except Exception:
+        # The handler or the record is unusual, so only its own line is known to be safe.
+        return partial(_send, line_of=lambda it: handler.format(_formatting.copied(it)))
+
+
+def _ignore(handler: Any, record: LogRecord, accepted: Any) -> None:
+    pass
+
+
+def _send(handler: Any, record: LogRecord, accepted: Any, line_of: Callable[[LogRecord], object] | None = None) -> None:
+    """Sends a record that a handler has accepted, unless an earlier handler has written it."""
+    current = follower
+    if not accepted or current is None:
+        return
+    output = current._output or current._try_open()
+    if output is None:
+        return
+
+    # From Python 3.12 on, a filter may return another record.
+    written = accepted if isinstance(accepted, LogRecord) else record
+    try:
+        if not _sent.claim(handler, record):
+            return
+        if line_of is None:
+            output.handle(written)
+        else:
+            output.send_line(written, line_of)
+    except Exception:
+        output.handleError(record)
+
+
+def _is_writing(handler: Any, role: str, record: LogRecord) -> bool:
+    """Returns whether a handler that is no plain writer makes the program's log of this record."""
+    if role is OURS:
+        return _is_enabled(handler, record)
+
+    # At any level, because the console's own level is meant to hide the record.
+    handlers = _handlers_beside(handler, record, logging.CRITICAL)
+    return role is TOOL and bool(handlers) and not any(_roles.of(it) in (WRITER, FORWARDER, OURS) for it in handlers)
+
+
+def _is_sent_by(handler: Any, record: LogRecord) -> bool:
+    """Returns whether this is a `logdrive.Handler` that takes the record to the follower's address."""
+    current = follower
+    is_ours = isinstance(handler, _native.RecordHandler)
+    return is_ours and current is not None and current._address in handler._addresses and _is_enabled(handler, record)
+
+
+def _is_enabled(ours: Any, record: LogRecord) -> bool:
+    return bool(ours.target.is_enabled(record.levelno))
+
+
+def _handlers_beside(handler: Any, record: LogRecord, level: int | None = None) -> list[Any]:
+    """Returns the handlers of the record's logger, or none if `handler` has got the record in another way."""
+    logger = root if record.name == root.name else root.manager.loggerDict.get(record.name)
+    if not isinstance(logger, Logger):
+        return []
+
+    handlers = _roles.handlers_of(logger, record.levelno if level is None else level)
+    return handlers if handler in handlers else []
+
+
+def _begin_forwarding(handler: Any, record: LogRecord) -> _Finish:
+    """Keeps the follower of another process from sending a record that this process sends."""
+    # Only there is the other process sure to have logdrive, which unpickles the mark.
+    if not type(getattr(handler, "queue", None)).__module__.startswith("multiprocessing."):
+        return _ignore
+
+    others = _handlers_beside(handler, record)
+    is_certain = any((_roles.of(it) is WRITER and not it.filters) or _is_sent_by(it, record) for it in others)
+    if not is_certain and not _sent.has(record):
+        return _ignore
+
+    time = record.relativeCreated
+    record.relativeCreated = _sent.MarkedTime(time)
+    return lambda *_: setattr(record, "relativeCreated", time)
+
+
+class _Lines:
+    """Takes the place of a handler's `format` while it has records, and keeps their lines.
+
+    To run a formatter twice would change the program's log if it counts lines or edits the record.
+    """
+
+    def __init__(self, handler: Any, own: Callable[..., object] | None) -> None:
+        # The handler's own attribute `format`, if the program has set one.
+        self._own = own
+        self._format = own or type(handler).format.__get__(handler)
+        # By the `id` of `relativeCreated`, which the copies of a record share.
+        self._lines: dict[int, object] = {}
+
+    @classmethod
+    def begin(cls, handler: Any, record: LogRecord) -> _Finish:
+        current = vars(handler).get("format")
+        lines = current if isinstance(current, cls) else cls(handler, current)
+        key = id(record.relativeCreated)
+        lines._lines[key] = None
+        vars(handler)["format"] = lines
+        return partial(lines._finish, key)
+
+    def __call__(self, record: LogRecord, *arguments: Any, **keywords: Any) -> object:
+        line = self._format(record, *arguments, **keywords)
+        key = id(getattr(record, "relativeCreated", None))
+        if key in self._lines:
+            self._lines[key] = line
+        return line
+
+    def _finish(self, key: int, handler: Any, record: LogRecord, accepted: Any) -> None:
+        line = self._lines.pop(key, None)
+        attributes = vars(handler)
+        if not self._lines and attributes.get("format") is self:
+            if self._own is not None:
+                attributes["format"] = self._own
+            else:
+                attributes.pop("format", None)
+
+        # The handler may not have called `format`, or another thread has just removed this object.
+        _send(handler, record, accepted, lambda it: self._format(_formatting.copied(it)) if line is None else line)

@@ -1,0 +1,57 @@
+"""Tells what a handler of `logging` does with its records."""
+
+from __future__ import annotations
+
+import functools
+import logging
+from logging import Logger
+
+from logdrive import _native
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from typing import Any
+
+# Writes to the program's own log: the console, a file, syslog and so on.
+WRITER = "writer"
+# Passes records to other handlers, as `QueueHandler` and `MemoryHandler` do.
+FORWARDER = "forwarder"
+# Belongs to an error tracker, an exporter or a test. It gets records whatever the console hides.
+TOOL = "tool"
+DISCARDER = "discarder"
+OURS = "ours"
+
+_MODULES_OF_TOOLS = ("sentry_sdk.", "opentelemetry.", "_pytest.", "unittest.", "django.utils.log")
+_CLASSES_MAX = 256
+
+
+@functools.lru_cache(_CLASSES_MAX)
+def of_class(kind: type) -> str:
+    """Returns the role of the handlers of a class."""
+    if issubclass(kind, _native.RecordHandler):
+        return OURS
+
+    # By name, because tests replace these classes.
+    names = {base.__name__ for base in kind.__mro__}
+    if names & {"QueueHandler", "MemoryHandler"}:
+        return FORWARDER
+    if "NullHandler" in names:
+        return DISCARDER
+    is_tool = any(str(base.__module__).startswith(_MODULES_OF_TOOLS) for base in kind.__mro__)
+    return TOOL if is_tool else WRITER
+
+
+def of(handler: logging.Handler) -> str:
+    """Returns the role of a handler."""
+    kind: type = type(handler)
+    return of_class(kind)
+
+
+def handlers_of(start: Logger, level: int) -> list[Any]:
+    """Returns the handlers that get a logger's records of this level."""
+    found = []
+    logger: Logger | None = None if start.disabled else start
+    while logger is not None:
+        found += [it for it in list(logger.handlers) if isinstance(it.level, int) and level >= it.level]
+        logger = logger.parent if logger.propagate else None
+    return found

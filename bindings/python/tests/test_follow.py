@@ -1,0 +1,350 @@
+"""`logdrive.follow` sends what the program's own handlers write, once."""
+
+import contextlib
+import io
+import itertools
+import logging
+import logging.handlers
+import os
+import queue
+import subprocess
+import sys
+import threading
+
+import pytest
+from conftest import PATIENCE_SECONDS
+
+import logdrive
+
+SECRET = "4111111111111111"
+NUMBERS = itertools.count()
+
+
+@pytest.fixture
+def log():
+    """A logger that reaches none of pytest's handlers."""
+    logger = logging.getLogger(f"followed{next(NUMBERS)}")
+    logger.parent = None
+    logger.setLevel("DEBUG")
+    yield logger
+    for handler in logger.handlers[:]:
+        logger.removeHandler(handler)
+        handler.close()
+
+
+@pytest.fixture
+def follower():
+    following = logdrive.follow("memory://")
+    yield following
+    following.stop()
+
+
+def console(logger=None, formatter=None, level=logging.NOTSET):
+    handler = logging.StreamHandler(io.StringIO())
+    handler.setFormatter(formatter)
+    handler.setLevel(level)
+    if logger is not None:
+        logger.addHandler(handler)
+    return handler
+
+
+def texts(follower):
+    return [it.text for it in follower.client.take_records()]
+
+
+def run(programs, source, *arguments, **variables):
+    command = [sys.executable, programs.write(source), *arguments]
+    return subprocess.run(command, env=os.environ | variables, capture_output=True, text=True, timeout=PATIENCE_SECONDS)
+
+
+class Masking(logging.Formatter):
+    def format(self, record):
+        return super().format(record).replace(SECRET, "****")
+
+
+def test_it_sends_what_a_handler_accepts_once(follower, log):
+    first = console(log, logging.Formatter("%(levelname)s %(message)s"), logging.INFO)
+    first.addFilter(lambda record: record.msg != "filtered")
+    console(log, level=logging.WARNING)
+    child = log.getChild("child")
+    child.addHandler(first)
+
+    log.debug("below the level")
+    log.info("filtered")
+    log.warning("order %d", 7, extra={"user": "ada"})
+    child.info("on two loggers")
+    log.error("failed", exc_info=KeyError("sku"))
+
+    order, twice, failed = follower.client.take_records()
+    assert (order.severity, order.text, order.attributes["user"]) == ("WARN", "order 7", "ada")
+    assert (twice.text, failed.attributes["exception.type"]) == ("on two loggers", "builtins.KeyError")
+
+
+def test_a_reused_record_is_sent_for_each_message(follower):
+    handler, record = console(), logging.makeLogRecord({"name": "shop", "levelno": logging.INFO})
+    for record.msg in ("first", "second"):
+        handler.handle(record)
+    assert texts(follower) == ["first", "second"]
+
+
+def test_the_table_of_sent_records_is_bounded(follower, log):
+    console(log)
+    for _ in range(1000):
+        log.info("order")
+    assert len(texts(follower)) == 1000 and len(logdrive._sent._records) < 600
+
+
+def mask_by_filter(handler):
+    def mask(record):
+        record.msg, record.args = record.getMessage().replace(SECRET, "****"), None
+        return True
+
+    handler.addFilter(mask)
+
+
+def mask_by_replacement(handler):
+    handler.addFilter(lambda record: logging.makeLogRecord({**vars(record), "args": ("****",)}))
+
+
+MASKS = {
+    "formatter": lambda handler: handler.setFormatter(Masking()),
+    "filter": mask_by_filter,
+    "handler's method": lambda handler: setattr(handler, "format", Masking().format),
+    "formatter's method": lambda handler: setattr(handler.formatter, "format", Masking().format),
+    **({"replacement": mask_by_replacement} if sys.version_info >= (3, 12) else {}),
+}
+
+
+@pytest.mark.parametrize("mask", MASKS)
+def test_what_the_handler_masks_is_not_sent(follower, log, mask):
+    handler = console(log, logging.Formatter())
+    MASKS[mask](handler)
+    attributes = dict(vars(handler))
+    log.info("card %s", SECRET)
+    assert texts(follower) == ["card ****"] and vars(handler) == attributes
+
+
+def test_the_first_handler_decides_and_its_line_hides_extras_and_tracebacks(follower, log):
+    console(log, Masking("%(levelname)s %(message)s"))
+    console(log)
+    log.error("failed", extra={"card": SECRET}, exc_info=KeyError(SECRET))
+    [record] = follower.client.take_records()
+    assert record.text == "ERROR failed\nKeyError: '****'" and SECRET not in repr(record)
+
+
+def test_redact_applies_to_a_line_and_that_of_another_handler_holds(log, tmp_path):
+    follower = logdrive.follow("memory://?redact=pin")
+    own = console(log, Masking("%(message)s [%(pin)s]"))
+    log.info("paid", extra={"pin": "sesame"})
+    log.removeHandler(own)
+    log.addHandler(logdrive.Handler(tmp_path / "app.log", redact="card"))
+    log.info("card %(card)s", {"card": SECRET})
+    assert texts(follower) == ["paid [[REDACTED]]", "card [REDACTED]"]
+    follower.stop()
+
+
+def test_a_formatter_runs_once(follower, log):
+    class Counting(logging.Formatter):
+        numbers = itertools.count()
+
+        def format(self, record):
+            return f"{next(self.numbers)} {record.msg}"
+
+    handler = console(log, Counting())
+    log.info("first")
+    log.info("second")
+    assert texts(follower) == handler.stream.getvalue().splitlines() == ["0 first", "1 second"]
+
+
+def test_a_handler_finds_no_frame_of_ours(follower, log):
+    class Intercepting(logging.Handler):
+        def emit(self, record):
+            frame = sys._getframe(1)
+            while frame.f_code.co_filename == logging.__file__:
+                frame = frame.f_back
+            self.caller = frame.f_code.co_filename
+
+    log.addHandler(handler := Intercepting())
+    log.info("order")
+    assert (handler.caller, texts(follower)) == (__file__, ["order"])
+
+
+@pytest.mark.parametrize("module", ["sentry_sdk.integrations.logging", "opentelemetry.sdk._logs", "django.utils.log"])
+def test_the_handler_of_a_tool_counts_only_alone(follower, log, module):
+    tool = type("Tool", (logging.Handler,), {"__module__": module, "emit": lambda *_: None})()
+    tool.handle(logging.makeLogRecord({"name": log.name, "levelno": logging.INFO, "msg": "on no logger"}))
+    log.addHandler(tool)
+    log.info("alone")
+    console(log, Masking(), logging.INFO)
+    log.debug("below the console's level")
+    log.info(SECRET)
+    assert texts(follower) == ["alone", "****"]
+
+
+def test_caplog_works_beside_it(follower, caplog):
+    logging.getLogger("shop").error("order %d", 7)
+    assert caplog.messages == ["order 7"] and texts(follower) == caplog.text.splitlines()
+
+
+@pytest.mark.parametrize("is_queue_first", [False, True])
+def test_a_queue_doubles_nothing(follower, log, is_queue_first):
+    listener = logging.handlers.QueueListener(queue.Queue(), console(), console())
+    handlers = [console(level=logging.INFO), logging.handlers.QueueHandler(listener.queue)]
+    log.handlers += reversed(handlers) if is_queue_first else handlers
+    for number in range(600):
+        log.log(logging.INFO if number % 2 else logging.DEBUG, "%d", number)
+    listener.start()
+    listener.stop()
+    assert sorted(map(int, texts(follower))) == list(range(600))
+
+
+@pytest.mark.parametrize("place", ["first", "last", "behind a buffer", "closed", "at a higher level"])
+def test_a_handler_with_the_same_address_doubles_nothing(receiver, log, place):
+    follower = logdrive.follow(receiver.url())
+    ours = logdrive.Handler(receiver.url(level="error" if place == "at a higher level" else "info"))
+    added = logging.handlers.MemoryHandler(10, target=ours) if place == "behind a buffer" else ours
+    log.handlers += [added, console()] if place == "first" else [console(), added]
+    if place == "closed":
+        ours.close()
+    log.info("order")
+    log.error("failed")
+    assert ours.target.flush(30) and follower.stop(30)
+    ours.close()
+    assert sorted(receiver.messages()) == ["failed", "order"]
+
+
+def test_a_second_call_returns_or_replaces_the_first(log, capfd, tmp_path):
+    original = logging.Handler.handle
+    console(log)
+    first = logdrive.follow("memory://")
+    assert logdrive.follow("memory://") is first and logdrive.follow() is first
+
+    second = logdrive.follow("memory://?level=warn")
+    first.stop()
+    log.info("below the level")
+    log.warning("once")
+    assert (texts(first), texts(second), capfd.readouterr().err) == ([], ["once"], "")
+
+    third = logdrive.follow(f"file://{tmp_path}/app.log")
+    assert third.stop() and logging.Handler.handle is original
+    log.warning("after the stop")
+    assert (texts(second), (tmp_path / "app.log").read_text()) == ([], "")
+
+
+def test_an_invalid_url_raises_and_changes_nothing(follower):
+    with pytest.raises(logdrive.ConfigurationError):
+        logdrive.follow("nonsense://")
+    assert logdrive.follow() is follower
+
+
+@pytest.mark.parametrize("formatter", [None, Masking()])
+def test_a_record_that_cannot_be_formatted_is_counted(receiver, log, formatter):
+    follower = logdrive.follow(receiver.url(), warnings=False)
+    failures = []
+    console(log, formatter).handleError = failures.append
+    log.error("%d", "x")
+    assert len(failures) == 1 and follower.client.stats()["refused"] == {"invalid": 1}
+    assert follower.stop(30) is False
+
+
+def test_the_exception_of_a_handler_stays_its_own(follower, log):
+    console(log).emit = lambda record: 1 / 0
+    with pytest.raises(ZeroDivisionError):
+        log.info("order")
+    assert texts(follower) == []
+
+
+def test_threads_share_a_formatter(follower, log):
+    handler = console(log, Masking())
+    threads = [threading.Thread(target=lambda n=n: [log.info("%d %s", n + it, SECRET) for it in range(200)]) for n in (0, 200, 400)]
+    with contextlib.ExitStack() as stack:
+        stack.callback(sys.setswitchinterval, sys.getswitchinterval())
+        sys.setswitchinterval(1e-5)
+        for thread in threads:
+            thread.start()
+            stack.callback(thread.join)
+    assert sorted(texts(follower)) == sorted(handler.stream.getvalue().splitlines())
+
+
+RECONFIGURING = """
+    import logging, logging.config, logging.handlers, multiprocessing, os, sys, threading
+    logging.getLogger("shop").warning("without a handler")
+    logging.basicConfig(level="INFO", format="%(message)s")
+    logging.info("basic")
+    console = {"console": {"class": "logging.StreamHandler"}}
+    logging.config.dictConfig({"version": 1, "handlers": console, "root": {"handlers": ["console"], "level": "INFO"}})
+    logging.info("configured")
+    logging.root.handlers = [logging.StreamHandler()]
+
+    class Fields(logging.Formatter):
+        def format(self, record):
+            return f"{record.msg} {sorted(vars(record))} {type(record.relativeCreated)}"
+
+    records = multiprocessing.Queue()
+    if (child := os.fork()) == 0:
+        logging.root.handlers.insert(0, logging.handlers.QueueHandler(records))
+        logging.info("forked")
+        sys.exit()
+    os.waitpid(child, 0)
+    listener = logging.StreamHandler(sys.stdout)
+    listener.setFormatter(Fields())
+    listener.handle(records.get())
+
+    thread = threading.Thread(target=lambda: 1 / 0, name="worker")
+    thread.start()
+    thread.join()
+    raise KeyError("sku")
+"""
+
+
+def test_the_variable_sends_the_log_and_leaves_the_console(programs, receiver):
+    alone = run(programs, RECONFIGURING, PYTHONWARNINGS="ignore::DeprecationWarning")
+    followed = run(programs, RECONFIGURING, PYTHONWARNINGS="ignore::DeprecationWarning", PYTHON_LOGDRIVE_URL=receiver.url(name="shop"))
+    assert (followed.returncode, followed.stdout, followed.stderr) == (1, alone.stdout, alone.stderr)
+
+    records = receiver.records()
+    sent = sorted(it["attributes"].get("exception.type", it["value"]) for it in records)
+    assert sent == ["basic", "builtins.KeyError", "builtins.ZeroDivisionError", "configured", "forked", "without a handler"]
+    assert {it["attributes"]["service.name"] for it in records} == {"shop"}
+    receiver.verified()
+
+
+def test_without_the_variable_nothing_is_imported(programs, down):
+    ended = run(programs, "import sys; print({'logdrive', 'logging'} & set(sys.modules))", LOGDRIVE_URL=down)
+    assert ended.stdout == "set()\n"
+
+
+def test_an_invalid_variable_costs_one_line(programs):
+    source = "import logging; logging.error('first'); logging.error('second')"
+    ended = run(programs, source, PYTHON_LOGDRIVE_URL="nonsense://", PYTHONWARNINGS="error")
+    first, warning, second = ended.stderr.splitlines()
+    assert (ended.returncode, first, second) == (0, "ERROR:root:first", "ERROR:root:second")
+    assert warning.startswith("logdrive: no records are sent to PYTHON_LOGDRIVE_URL: ")
+
+
+@pytest.mark.parametrize(
+    ("before", "after", "message"),
+    [
+        ("sys.excepthook = lambda *error: logging.error('own', exc_info=error)", "", "own"),
+        ("", "sys.excepthook = lambda *error: logging.error('own', exc_info=error)", "own"),
+        ("", "sys.excepthook = lambda *error: print('pretty')", "uncaught exception"),
+    ],
+)
+def test_an_uncaught_exception_is_sent_once_beside_another_hook(programs, receiver, before, after, message):
+    source = f"import logging, sys, logdrive\n{before}\nlogdrive.follow(sys.argv[1])\n{after}\nraise KeyError('sku')"
+    assert run(programs, source, receiver.url()).returncode == 1
+    assert [(it["value"], it["attributes"]["exception.type"]) for it in receiver.records()] == [(message, "builtins.KeyError")]
+
+
+@pytest.mark.parametrize("url", ["sys.argv[1]", "None"])
+def test_basic_config_keeps_its_console_and_doubles_nothing(programs, receiver, url):
+    source = f"""
+        import logging, os, sys, logdrive
+        logdrive.basicConfig({url}, level="INFO", format="%(message)s", stream=sys.stdout)
+        logging.getLogger("audit").addHandler(logging.FileHandler(os.devnull))
+        logging.info("order")
+        logging.getLogger("audit").info("audited")
+    """
+    ended = run(programs, source, receiver.url(), PYTHON_LOGDRIVE_URL=receiver.url())
+    assert (ended.stdout, ended.stderr) == ("order\naudited\n", "")
+    assert sorted(receiver.messages()) == ["audited", "order"]
