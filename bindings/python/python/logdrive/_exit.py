@@ -18,7 +18,7 @@ import weakref
 from collections.abc import Callable
 from types import ModuleType, TracebackType
 
-from logdrive import _native, _uvicorn
+from logdrive import _native, _unsent, _uvicorn
 from logdrive._interpreter import IS_SUBINTERPRETER
 
 TYPE_CHECKING = False
@@ -83,6 +83,7 @@ def hook_uvicorn() -> None:
 def _flush_all() -> None:
     # A child of multiprocessing calls no exception hook.
     _dump_if_failure(sys.exc_info()[1])
+    _unsent.check_at_exit()
     _native._flush_at_exit()
     for client in clients():
         client._deliver_warnings()

@@ -24,6 +24,7 @@ from logdrive import (
     _pipe,
     _standard_arguments,
     _trace,
+    _unsent,
     _warnings,
 )
 from logdrive._client import Client, SharedClient
@@ -77,6 +78,9 @@ class Handler(_native.RecordHandler, logging.Handler):
 
     `dictConfig` and `fileConfig` close all handlers. Like `logging.FileHandler`, a closed handler
     reopens on its next record.
+
+    With a server, it writes one line to standard error if a later set-up of `logging` takes its place,
+    or if a logger writes to the console past it. `warnings=False` turns that off.
     """
 
     terminator = "\n"
@@ -156,6 +160,7 @@ class Handler(_native.RecordHandler, logging.Handler):
             self._offer_fast_path()
         if not self._is_follower:
             _observing.expect_our_handlers()
+            _unsent.watch(self, _is_called_by("logging.config", "configure", "fileConfig"))
         _levels.register(self)
         if target._sends_types:
             _trace.capture_at_creation()
@@ -354,6 +359,12 @@ class Handler(_native.RecordHandler, logging.Handler):
         During a stall or an outage, the close continues in the background. At exit the client stays
         open, for daemon threads and finalizers.
         """
+        is_forced_off = _is_called_by("logging", "basicConfig")
+        if is_forced_off or _is_called_by("logging", "shutdown"):
+            _unsent.note_use(self, is_forced_off)
+        else:
+            _unsent.forget(self)
+
         own = getattr(self, "_own", None)
         if own is not None and not own.closed:
             timeout = self._timeout()
@@ -370,7 +381,7 @@ class Handler(_native.RecordHandler, logging.Handler):
         """Returns `flush_timeout` if it applies now."""
         if self.flush_timeout is None or _native._is_exiting():
             return None
-        if self.flush_timeout > _SHUTDOWN_TIMEOUT_SECONDS_MAX and _is_in_shutdown():
+        if self.flush_timeout > _SHUTDOWN_TIMEOUT_SECONDS_MAX and _is_called_by("logging", "shutdown"):
             return None
         return self.flush_timeout
 
@@ -396,6 +407,7 @@ class Handler(_native.RecordHandler, logging.Handler):
 
     def _follow_levels(self) -> None:
         self._has_records = True
+        _unsent.note_use(self)
         _levels.note_first_record()
         _accelerate.warn_if_useless()
 
@@ -433,10 +445,10 @@ _HANDLE = Handler.handle
 _EMIT = Handler.emit
 
 
-def _is_in_shutdown() -> bool:
-    """Returns whether the caller is `logging.shutdown`, which `dictConfig` and `fileConfig` use too."""
+def _is_called_by(module: str, *functions: str) -> bool:
+    """Returns whether one of these functions is on the stack. `dictConfig` and `fileConfig` call `shutdown`."""
     frame: FrameType | None = sys._getframe(1)
-    while frame is not None and frame.f_code is not logging.shutdown.__code__:
+    while frame is not None and not (frame.f_code.co_name in functions and frame.f_globals.get("__name__") == module):
         frame = frame.f_back
     return frame is not None
 

@@ -30,6 +30,7 @@ from logdrive import (
     _requests,
     _structlog_levels,
     _temporary,
+    _unsent,
 )
 from logdrive._interpreter import IS_SUBINTERPRETER
 from logdrive._wanted import NUMBERS, OFF, Wanted
@@ -150,7 +151,8 @@ def _run() -> None:
 
 def _update_in_thread() -> bool:
     try:
-        return update(may_start=True)
+        is_suspicious = _unsent.poll()
+        return update(may_start=True) or is_suspicious
     except Exception:
         # A test may have put mocks among the loggers. Without the thread, nothing would revert a change.
         return True

@@ -1,0 +1,74 @@
+"""The warnings for records that do not reach a server's `logdrive.Handler`."""
+
+import subprocess
+import sys
+
+import pytest
+from conftest import PATIENCE_SECONDS
+
+START = """
+import logging, logging.config, logging.handlers, os, queue, sys, logdrive
+root = logging.root
+logging.basicConfig(level="INFO", stream=sys.stdout)
+
+def add(url=sys.argv[1], **options):
+    root.addHandler(logdrive.Handler(url, **options))
+    return root.handlers[-1]
+
+def configure(*names):
+    handlers = {"console": {"class": "logging.StreamHandler", "stream": sys.stdout}, "server": {"class": "logdrive.Handler", "target": sys.argv[1]}}
+    logging.config.dictConfig({"version": 1, "handlers": handlers, "root": {"handlers": names}})
+
+def console():
+    return logging.StreamHandler(sys.stdout)
+
+def apart(handler):
+    logger = logging.getLogger("access")
+    logger.propagate = False
+    logger.addHandler(handler)
+    return logger
+"""
+DISPLACED = "logdrive: the records of `root` are not sent, because a later set-up has removed logdrive.Handler"
+BYPASSED = "logdrive: the records of `access` are not sent, because they do not propagate to logdrive.Handler"
+ADVICE = "; use logdrive.follow(url) in place of the handler\n"
+LOSING = {
+    "add(); logging.basicConfig(force=True, stream=sys.stdout)": DISPLACED,
+    "add(); configure('console')": DISPLACED,
+    "configure('console', 'server'); root.handlers = []; root.addHandler(console())": DISPLACED,
+    "add(); root.handlers.clear(); root.addHandler(console())": DISPLACED,
+    "add(); apart(console()).info('GET /')": BYPASSED,
+}
+CORRECT = [
+    "ours = add(); root.info('first'); root.removeHandler(ours); ours.close(); root.handlers = [console()]",
+    "ours = add(); root.info('first'); root.removeHandler(ours)",
+    "add(); configure('console', 'server')",
+    "add(); configure('console', 'server'); root.handlers.pop().close()",
+    "configure('console')",
+    "ours = add(); root.info('first'); root.handlers = [console(), logging.handlers.MemoryHandler(1, target=ours)]",
+    "add(); apart(logging.FileHandler(os.devnull)).info('audited')",
+    "add(); apart(console()).debug('disabled')",
+    "ours = add(); apart(console()); apart(ours).info('GET /')",
+    "add(level='ERROR'); apart(console()).info('GET /')",
+    "add(warnings=False); apart(console()).info('GET /'); configure('console')",
+    "add(sys.stdout); apart(console()).info('GET /'); configure('console')",
+    "add(); logdrive.follow(sys.argv[1]); configure('console')",
+]
+
+
+@pytest.mark.parametrize("set_up", LOSING)
+def test_the_exit_warns_once(programs, receiver, set_up):
+    command = [sys.executable, "-W", "error", programs.write(f"{START}{set_up}\nroot.info('order')"), receiver.url()]
+    ended = subprocess.run(command, capture_output=True, text=True, timeout=PATIENCE_SECONDS)
+    assert (ended.returncode, ended.stderr) == (0, LOSING[set_up] + ADVICE)
+
+
+def test_a_running_program_warns_once(programs, receiver):
+    source = f"{START}add(); configure('console')\nsys.stdin.read()"
+    with programs.start(source, receiver.url(), stdin=subprocess.PIPE, stderr=subprocess.PIPE) as job:
+        assert job.stderr.readline() == DISPLACED + ADVICE
+        assert job.communicate(timeout=PATIENCE_SECONDS) == ("", "")
+
+
+@pytest.mark.parametrize("set_up", CORRECT)
+def test_a_correct_program_gets_no_warning(programs, receiver, set_up):
+    programs.run(f"{START}{set_up}\nroot.info('order')", receiver.url())
