@@ -31,6 +31,7 @@ LINES = ["%(levelname)s:%(name)s:%(message)s", "%(asctime)s %(levelname)s %(mess
 SETUPS = {
     "`logging.basicConfig`: only the console": "logging.basicConfig(**console)",
     "The same and `logdrive.Handler`": "logging.basicConfig(**console); logging.root.addHandler(logdrive.Handler(url + '&level=info'))",
+    "The same with `logdrive.follow` instead": "logging.basicConfig(**console); logdrive.follow(url)",
     "`logdrive.basicConfig`: the console and the server": "logdrive.basicConfig(url, **console)",
 }
 

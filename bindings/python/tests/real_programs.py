@@ -140,7 +140,18 @@ def assert_order(folder: Path, steps_of: Callable[[int], list[str]]) -> None:
 
 def test_timed_celery_with_prefork_workers(tmp_path: Path, programs: Programs) -> None:
     source = """
-import celery
+import celery, logdrive
+from celery import signals
+
+@signals.after_setup_logger.connect
+@signals.after_setup_task_logger.connect
+def use_logdrive(logger, logfile, **_):
+    standard = logger.handlers.pop()
+    standard.close()
+    handler = logdrive.Handler(filename=logfile)
+    handler.setFormatter(standard.formatter)
+    logger.addHandler(handler)
+
 app = celery.Celery("tasks", broker="filesystem://")
 app.conf.broker_transport_options = {"data_folder_in": "queue", "data_folder_out": "queue", "polling_interval": 0.05}
 app.conf.task_ignore_result = True
@@ -159,7 +170,7 @@ def add_standard(logger, **_):
 def after_task(args, **_):
     witness(*args)
 """
-    programs.write(recipe("Celery") + JOB + source, "tasks.py")
+    programs.write(JOB + source, "tasks.py")
     (tmp_path / "queue").mkdir()
     send = f"import tasks\nfor number in range({JOBS}): tasks.task.apply_async([number], task_id=str(number))"
     run(tmp_path, sys.executable, "-c", send)
@@ -279,8 +290,16 @@ def test_gunicorn_with_captured_output_and_logrotate(tmp_path: Path, programs: P
         assert re.findall("^served (.*)", text, re.MULTILINE) == [f"/{day}/{number}" for number in range(30)]
 
 
-def test_the_recipe_for_scrapy(tmp_path: Path, programs: Programs) -> None:
-    programs.write(recipe("Scrapy") + "TELNETCONSOLE_ENABLED = False\n", "settings.py")
+def test_scrapy_with_a_handler_for_its_file(tmp_path: Path, programs: Programs) -> None:
+    settings = """
+        import logging, logdrive
+
+        LOG_ENABLED = TELNETCONSOLE_ENABLED = False
+        handler = logdrive.Handler("scrapy.log", name="shop", level="INFO")
+        line = "%(asctime)s [%(name)s] %(levelname)s: %(message)s"
+        logging.basicConfig(handlers=[handler], format=line, datefmt="%Y-%m-%d %H:%M:%S")
+    """
+    programs.write(settings, "settings.py")
     spider = """
         import scrapy
 
@@ -296,6 +315,90 @@ def test_the_recipe_for_scrapy(tmp_path: Path, programs: Programs) -> None:
     text = read(tmp_path / "scrapy.log")
     assert len(re.findall(r"^[\d-]{10} [\d:]{8} \[shop\] INFO: found order$", text, re.MULTILINE)) == 1
     assert "Spider closed (finished)" in text and "] DEBUG: " not in text
+
+
+# The project of the tests of `follow`. It does not mention logdrive.
+SHOP = """
+import celery
+from django.core.asgi import get_asgi_application
+from django.core.wsgi import get_wsgi_application
+from django.http import HttpResponse
+from django.urls import path
+
+urlpatterns = [path("<int:number>", lambda request, number: HttpResponse(work(number)))]
+wsgi, asgi = get_wsgi_application(), get_asgi_application()
+
+app = celery.Celery("shop", broker="memory://", broker_transport_options={"polling_interval": 0.05})
+task = app.task(work, name="work")
+celery.signals.worker_ready.connect(lambda **_: [task.delay(number) for number in range(4)], weak=False)
+
+if __name__ == "__main__":
+    import uvicorn
+    uvicorn.run(asgi, uds="http.sock", lifespan="off")
+"""
+SHOP_SETTINGS = """
+SECRET_KEY, ALLOWED_HOSTS, ROOT_URLCONF = "test", ["*"], "shop"
+LOGGING = {
+    "version": 1,
+    "disable_existing_loggers": False,
+    "handlers": {"console": {"class": "logging.StreamHandler"}},
+    "root": {"handlers": ["console"], "level": "INFO"},
+}
+"""
+
+
+def following(programs: Programs, receiver: Receiver, command: str) -> contextlib.AbstractContextManager[Server]:
+    programs.write(JOB + SHOP, "shop.py")
+    programs.write(SHOP_SETTINGS, "settings.py")
+    variables = {"DJANGO_SETTINGS_MODULE": "settings", "PYTHON_LOGDRIVE_URL": receiver.url(name="shop")}
+    # Celery prints this warning without `logging`.
+    variables["PYTHONWARNINGS"] = "ignore:You're running the worker with superuser"
+    return serving(programs.folder, "console", sys.executable, *command.split(), **variables)
+
+
+def unsent_lines(console: str, receiver: Receiver) -> list[str]:
+    """Removes each record of the server from the console, and returns what is left beside gunicorn's prefixes."""
+    records = receiver.records()
+    texts = [it["value"] for it in records] + [it["attributes"].get("exception.stacktrace", "") for it in records]
+    for text in sorted(texts, key=len, reverse=True):
+        assert text in console, "the server has a record more often than the console"
+        console = console.replace(text, "", 1)
+
+    receiver.verified()
+    return [it for it in console.splitlines() if not re.fullmatch(r"(\[[^]]*\] )*", it)]
+
+
+@pytest.mark.parametrize(
+    "command",
+    [
+        "-m gunicorn --workers 2 --access-logfile - --bind unix:http.sock shop:wsgi",
+        "-m uvicorn --lifespan off --uds http.sock shop:asgi",
+        "shop.py",
+    ],
+)
+def test_follow_sends_the_console_of_a_web_server(programs: Programs, receiver: Receiver, command: str) -> None:
+    socket = programs.folder / "http.sock"
+    with following(programs, receiver, command) as server:
+        server.wait_until(lambda: listens(socket), "the server listens")
+        for number in range(4):
+            with contextlib.closing(Connection(socket)) as connection:
+                connection.request("GET", f"/{number}")
+                assert connection.getresponse().status == (200 if number % 3 else 500)
+        server.wait_until(lambda: read(server.output).count('"GET /') == 4, "the requests are logged")
+        server.terminate()
+
+    assert "KeyError: 'job 3'" in read(server.output)
+    assert unsent_lines(read(server.output), receiver) == []
+
+
+def test_follow_sends_the_console_of_celery(programs: Programs, receiver: Receiver) -> None:
+    command = "-m celery --quiet -A shop worker --concurrency 2 --loglevel INFO --without-mingle"
+    with following(programs, receiver, command) as worker:
+        worker.wait_until(lambda: len(re.findall(r"\] (succeeded|raised)", read(worker.output))) == 4, "every task has ended")
+        worker.terminate()
+
+    assert "KeyError: 'job 3'" in read(worker.output)
+    assert unsent_lines(read(worker.output), receiver) == ["worker: Warm shutdown (MainProcess)"]
 
 
 def jar() -> Path:

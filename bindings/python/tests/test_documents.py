@@ -5,6 +5,7 @@ import os
 import pathlib
 import re
 import signal
+import socket
 import subprocess
 import sys
 
@@ -42,11 +43,25 @@ def test_every_program_of_the_readme_runs(programs, receiver, number):
     assert receiver.verified()["records"] > 0
 
 
-def first_example(receiver: Receiver) -> str:
-    return blocks("python")[0].replace("127.0.0.1:9092/app-logs?", f"{receiver.address}/app-logs?close.deadline=50s&")
+def with_handler(receiver: Receiver) -> str:
+    return f"""
+import logging, sys, threading, logdrive
+logging.basicConfig(level="INFO", stream=sys.stdout)
+handler = logdrive.Handler("{receiver.url(name="shop", level="info")}")
+logging.getLogger().addHandler(handler)
+sys.excepthook = lambda *error: logging.critical("uncaught exception", exc_info=error)
+threading.excepthook = lambda error: sys.excepthook(*error[:3])
+logging.getLogger("orders").info("order %d accepted", 4711)
+"""
 
 
-def test_the_first_example_sends_uncaught_exceptions_and_no_debug_records(programs: Programs, receiver: Receiver) -> None:
+def test_the_configuration_leaves_existing_loggers_enabled(programs: Programs, receiver: Receiver) -> None:
+    example = next(block for block in blocks("python") if "dictConfig" in block).replace("127.0.0.1:9092", receiver.address)
+    source = f"import logging\nearlier = logging.getLogger('django.request')\n{example}earlier.error('failed')"
+    assert programs.run(source) == "started\nfailed\n"
+
+
+def test_a_handler_with_hooks_sends_uncaught_exceptions_and_no_debug_records(programs: Programs, receiver: Receiver) -> None:
     failing = """
 import threading
 logging.getLogger().setLevel("DEBUG")
@@ -56,7 +71,7 @@ thread.start()
 thread.join()
 raise KeyError("sku")
 """
-    job = programs.start(first_example(receiver) + failing)
+    job = programs.start(with_handler(receiver) + failing)
     assert "KeyError: 'sku'" in job.communicate(timeout=PATIENCE_SECONDS)[0]
     assert job.returncode == 1
 
@@ -67,10 +82,10 @@ raise KeyError("sku")
 @pytest.mark.parametrize(
     "command", ["gunicorn --access-logfile - --bind unix:http.sock shop:wsgi", "uvicorn --lifespan off --uds http.sock shop:asgi"]
 )
-def test_the_listed_loggers_of_a_server_send_its_tracebacks_and_requests(programs: Programs, receiver: Receiver, command: str) -> None:
-    [listed] = re.findall(rf"^\| {command.split()[0]} \|(.*?)\|", (PACKAGE / "README.md").read_text(), re.MULTILINE)
+def test_a_handler_on_the_loggers_of_a_server_sends_its_tracebacks_and_requests(programs: Programs, receiver: Receiver, command: str) -> None:
+    names = {"gunicorn": ["gunicorn.error", "gunicorn.access"], "uvicorn": ["uvicorn", "uvicorn.access"]}[command.split()[0]]
     application = f"""
-for name in {re.findall("`(.*?)`", listed)}:
+for name in {names}:
     logging.getLogger(name).addHandler(handler)
 
 def wsgi(environ, start_response):
@@ -79,7 +94,7 @@ def wsgi(environ, start_response):
 async def asgi(scope, receive, send):
     raise KeyError("sku")
 """
-    programs.write(first_example(receiver) + application, "shop.py")
+    programs.write(with_handler(receiver) + application, "shop.py")
     path = programs.folder / "http.sock"
     with subprocess.Popen([sys.executable, "-m", *command.split()], cwd=programs.folder) as server:
         try:
@@ -116,7 +131,7 @@ def test_the_program_of_the_main_readme_prints_and_sends_what_it_shows(programs,
 
     cat = [BINARY, "cat", receiver.folder, *flags.split()]
     arrived = subprocess.check_output(cat, text=True, timeout=PATIENCE_SECONDS)
-    assert arrived.split(" ", 1)[1] == stored.split(" ", 1)[1]
+    assert arrived.split(" ", 1)[1] == stored.split(" ", 1)[1].replace("web-1", socket.gethostname())
 
 
 def test_the_example_logs_its_requests(receiver, tmp_path):
