@@ -5,7 +5,13 @@
 
 use logdrive_core::internals::sys::forced_unwind;
 use pyo3::prelude::*;
-use pyo3::types::{PyString, PyType};
+use pyo3::types::{PyBool, PyDict, PyFloat, PyString, PyType};
+
+use crate::originals::{Methods, Object};
+use crate::statics::intern;
+
+/// One in so many records goes through Python, which removes dead records from the table.
+const RECORDS_PER_CLEANING: usize = 256;
 
 /// Calls `begin(handler, record)` before the original method.
 ///
@@ -15,17 +21,77 @@ use pyo3::types::{PyString, PyType};
 pub(crate) struct Observer {
     original: Py<PyAny>,
     begin: Py<PyAny>,
+    shortcut: Shortcut,
     /// `types.MethodType`.
     method_class: Py<PyAny>,
+}
+
+/// The native form of `logdrive._observing.Shortcut`, which describes the fields.
+#[derive(FromPyObject)]
+struct Shortcut {
+    outputs: Py<PyDict>,
+    of_handler: Methods,
+    formatter_class: Py<PyAny>,
+    formatter_methods: Vec<Py<PyString>>,
+    sent: Py<PyDict>,
+    send: Py<PyAny>,
+}
+
+impl Shortcut {
+    /// Returns `Some` if `begin` would return `send`.
+    #[inline]
+    fn check(&self, handler: &Bound<'_, PyAny>, record: &Bound<'_, PyAny>) -> Option<()> {
+        let py = handler.py();
+        self.outputs.bind(py).contains(handler.get_type()).ok()?.then_some(())?;
+        record.getattr(intern!(py, "exc_info")).ok()?.is_none().then_some(())?;
+
+        let handler = Object::of(handler.clone()).ok()?;
+        self.of_handler.check(&handler).ok()?;
+        let formatter = handler.get(intern!(py, "formatter")).ok()?;
+        if formatter.is_none() {
+            return Some(());
+        }
+
+        formatter.get_type().is(&self.formatter_class).then_some(())?;
+        let attributes = Object::of(formatter).ok()?.attributes;
+        let is_patched = |name: &Py<PyString>| attributes.contains(name).unwrap_or(true);
+        (!self.formatter_methods.iter().any(is_patched)).then_some(())
+    }
+
+    /// Does what `logdrive._sent.claim` does for a new record, and returns the handler that is to
+    /// send it. Returns `None`, and has no effect, in any other case.
+    #[inline]
+    fn claim<'py>(
+        &self,
+        handler: &Bound<'py, PyAny>,
+        record: &Bound<'py, PyAny>,
+    ) -> Option<Bound<'py, PyAny>> {
+        let py = handler.py();
+        let output = self.outputs.bind(py).get_item(handler.get_type()).ok()??;
+        let time = record.getattr(intern!(py, "relativeCreated")).ok()?;
+        (time.cast_exact::<PyFloat>().ok()?.value() != 0.0).then_some(())?;
+
+        let number = time.as_ptr().addr().into_pyobject(py).ok()?;
+        let message = record.getattr(intern!(py, "message")).ok()?;
+        let entry = (time, handler.as_ptr().addr(), message).into_pyobject(py).ok()?;
+
+        // No Python code runs from here on, so no other thread can claim the record meanwhile.
+        let sent = self.sent.bind(py);
+        if sent.len().is_multiple_of(RECORDS_PER_CLEANING) || sent.contains(&number).ok()? {
+            return None;
+        }
+        sent.set_item(number, entry).ok()?;
+        Some(output)
+    }
 }
 
 #[pymethods]
 impl Observer {
     #[new]
-    fn new(py: Python<'_>, original: Py<PyAny>, begin: Py<PyAny>) -> PyResult<Self> {
+    fn new(original: Py<PyAny>, begin: Py<PyAny>, shortcut: &Bound<'_, PyAny>) -> PyResult<Self> {
         forced_unwind::park_instead();
-        let method_class = py.import("types")?.getattr("MethodType")?.unbind();
-        Ok(Self { original, begin, method_class })
+        let method_class = shortcut.py().import("types")?.getattr("MethodType")?.unbind();
+        Ok(Self { original, begin, shortcut: shortcut.extract()?, method_class })
     }
 
     fn __get__<'py>(
@@ -45,17 +111,32 @@ impl Observer {
     ) -> PyResult<Bound<'py, PyAny>> {
         forced_unwind::park_instead();
         let py = handler.py();
-        let finish = self.begin.bind(py).call1((handler, record))?;
+        let is_usual = self.shortcut.check(handler, record).is_some();
+        let finish = if is_usual {
+            self.shortcut.send.bind(py).clone()
+        } else {
+            self.begin.bind(py).call1((handler, record))?
+        };
         if finish.is_none() {
             return Ok(record.clone());
         }
 
-        let result = self.original.bind(py).call1((handler, record));
-        match &result {
-            Ok(accepted) => finish.call1((handler, record, accepted))?,
-            Err(_) => finish.call1((handler, record, false))?,
+        let accepted = match self.original.bind(py).call1((handler, record)) {
+            Ok(accepted) => accepted,
+            Err(error) => return finish.call1((handler, record, false)).and(Err(error)),
         };
-        result
+
+        // From Python 3.12 on, the result is the record that the filters have returned.
+        let is_unchanged = accepted.is(record) || accepted.is(PyBool::new(py, true));
+        if is_usual
+            && is_unchanged
+            && let Some(output) = self.shortcut.claim(handler, record)
+        {
+            output.call_method1(intern!(py, "handle"), (record,))?;
+        } else {
+            finish.call1((handler, record, &accepted))?;
+        }
+        Ok(accepted)
     }
 
     /// `inspect` and `unittest.mock` recognize a function by `isinstance`, which reads this.

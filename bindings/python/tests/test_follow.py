@@ -32,8 +32,10 @@ def log():
         handler.close()
 
 
-@pytest.fixture
-def follower():
+@pytest.fixture(params=[False, True], ids=["alone", "beside_a_handler"])
+def follower(request, monkeypatch):
+    """Once a process has created a `logdrive.Handler`, its records take the general path."""
+    monkeypatch.setattr(logdrive._observing, "_has_our_handlers", request.param)
     following = logdrive.follow("memory://")
     yield following
     following.stop()
@@ -91,7 +93,7 @@ def test_the_table_of_sent_records_is_bounded(follower, log):
     console(log)
     for _ in range(1000):
         log.info("order")
-    assert len(texts(follower)) == 1000 and len(logdrive._sent._records) < 600
+    assert len(texts(follower)) == 1000 and len(logdrive._sent.records) < 600
 
 
 def mask_by_filter(handler):
@@ -118,10 +120,11 @@ MASKS = {
 @pytest.mark.parametrize("mask", MASKS)
 def test_what_the_handler_masks_is_not_sent(follower, log, mask):
     handler = console(log, logging.Formatter())
+    log.info("before the mask")
     MASKS[mask](handler)
     attributes = dict(vars(handler))
     log.info("card %s", SECRET)
-    assert texts(follower) == ["card ****"] and vars(handler) == attributes
+    assert texts(follower) == ["before the mask", "card ****"] and vars(handler) == attributes
 
 
 def test_the_first_handler_decides_and_its_line_hides_extras_and_tracebacks(follower, log):

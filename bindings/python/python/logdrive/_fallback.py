@@ -297,7 +297,7 @@ def Accelerator(original: Callable[..., None], bypass: object) -> Callable[..., 
     return original
 
 
-def Observer(original: Callable[..., Any], begin: Callable[..., Any]) -> Callable[..., Any]:
+def Observer(original: Callable[..., Any], begin: Callable[..., Any], shortcut: object) -> Callable[..., Any]:
     """Returns a `handle` that calls `begin` first, and afterwards what that has returned."""
 
     def handle(handler: logging.Handler, record: logging.LogRecord) -> Any:

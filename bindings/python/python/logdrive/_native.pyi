@@ -5,6 +5,7 @@ from typing import Any, final
 
 from typing_extensions import Self, disjoint_base
 
+from logdrive._observing import Shortcut
 from logdrive._originals import Bypass, Originals
 from logdrive._recording import Capture
 from logdrive._types import DeliveryWarning
@@ -159,7 +160,7 @@ class Hook:
 
 @final
 class Observer:
-    def __new__(cls, original: Callable[..., Any], begin: Callable[[Any, logging.LogRecord], object]) -> Self: ...
+    def __new__(cls, original: Callable[..., Any], begin: Callable[..., object], shortcut: Shortcut) -> Self: ...
     def __get__(self, handler: object, owner: type | None = None, /) -> Callable[..., Any]: ...
     def __call__(self, *positional: Any, **keywords: Any) -> Any: ...
 

@@ -6,6 +6,7 @@
 from __future__ import annotations
 
 import logging
+import sys
 from collections.abc import Callable
 from functools import partial
 from logging import Formatter, Logger, LogRecord, root
@@ -30,15 +31,32 @@ follower: Follower | None = None
 _hook: tuple[object, object] | None = None
 # Whether the program has created a `logdrive.Handler`. Until then, no record needs to look for one.
 _has_our_handlers = False
+# The follower's handler, by each class of plain writers that has had a record.
+_outputs: dict[type, object] = {}
+
+
+class Shortcut:
+    """Lets the native `Observer` send a plain writer's record without a call of `_begin` or `_send`."""
+
+    def __init__(self) -> None:
+        self.outputs = _outputs
+        # What must be unchanged in the handler and its formatter.
+        self.of_handler = [("format", _FORMAT)]
+        self.formatter_class = Formatter
+        self.formatter_methods = [sys.intern(it) for it in _originals.FORMATTER_METHODS]
+        # The table of sent records, and what sends one that is there already.
+        self.sent = _sent.records
+        self.send = _send
 
 
 def start(new: Follower) -> None:
     """Sends to this follower from now on."""
     global follower, _hook
     follower = new
+    _outputs.clear()
     if _hook is None:
         original = logging.Handler.handle
-        _hook = (_native.Observer(original, _begin), original)
+        _hook = (_native.Observer(original, _begin, Shortcut()), original)
         setattr(logging.Handler, "handle", _hook[0])
 
 
@@ -46,6 +64,7 @@ def stop() -> None:
     """Sends nothing more. The hook stays in place if it has been wrapped in turn."""
     global follower, _hook
     follower = None
+    _outputs.clear()
     if _hook is not None and vars(logging.Handler).get("handle") is _hook[0]:
         setattr(logging.Handler, "handle", _hook[1])
         _hook = None
@@ -55,6 +74,7 @@ def expect_our_handlers() -> None:
     """Notes that a `logdrive.Handler` may get records."""
     global _has_our_handlers
     _has_our_handlers = True
+    _outputs.clear()
 
 
 def _begin(handler: Any, record: LogRecord) -> _Finish | None:
@@ -83,11 +103,23 @@ def _begin(handler: Any, record: LogRecord) -> _Finish | None:
         formatter = handler.formatter
         is_standard = formatter is None or (type(formatter) is Formatter and _lacks_methods(vars(formatter)))
         if is_standard and getattr(handler.format, "__func__", None) is _FORMAT:
+            if role is WRITER and not _has_our_handlers:
+                _offer_shortcut(type(handler))
             return _send
         return _Lines.begin(handler, record)
     except Exception:
         # The handler or the record is unusual, so only its own line is known to be safe.
         return partial(_send, line_of=lambda it: handler.format(_formatting.copied(it)))
+
+
+def _offer_shortcut(kind: type) -> None:
+    current = follower
+    if current is not None and current._output is not None and len(_outputs) < _roles.CLASSES_MAX:
+        _outputs[kind] = current._output
+
+    # Another thread may have cleared the table meanwhile.
+    if follower is not current or _has_our_handlers:
+        _outputs.clear()
 
 
 def _ignore(handler: Any, record: LogRecord, accepted: Any) -> None:

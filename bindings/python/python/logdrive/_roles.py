@@ -22,10 +22,10 @@ DISCARDER = "discarder"
 OURS = "ours"
 
 _MODULES_OF_TOOLS = ("sentry_sdk.", "opentelemetry.", "_pytest.", "unittest.", "django.utils.log")
-_CLASSES_MAX = 256
+CLASSES_MAX = 256
 
 
-@functools.lru_cache(_CLASSES_MAX)
+@functools.lru_cache(CLASSES_MAX)
 def of_class(kind: type) -> str:
     """Returns the role of the handlers of a class."""
     if issubclass(kind, _native.RecordHandler):

@@ -11,7 +11,7 @@ from collections.abc import Callable
 from logdrive import _creation
 
 # By the `id` of a record's key: that key, the `id` of the first handler, and the message.
-_records: dict[int, tuple[object, int, object]] = {}
+records: dict[int, tuple[object, int, object]] = {}
 _clean_at = 0
 # Stands for any `logdrive.Handler` with the address of the follower.
 _OF_HANDLER = object()
@@ -24,13 +24,13 @@ def claim(handler: object, record: logging.LogRecord) -> bool:
     # A test may give all records the same constant.
     key = time if type(time) is float and time else record
     entry = (key, id(handler), getattr(record, "message", None))
-    first = _records.setdefault(id(key), entry)
+    first = records.setdefault(id(key), entry)
     if first is not entry:
         # A program may reuse a record for further messages.
         return first[1] == entry[1] and first[2] != entry[2]
 
-    if len(_records) >= _clean_at:
-        _clean_at = _creation.remove_dead(_records)
+    if len(records) >= _clean_at:
+        _clean_at = _creation.remove_dead(records)
     return True
 
 
@@ -45,7 +45,7 @@ def has(record: logging.LogRecord) -> bool:
 
 
 def _writer_of(record: logging.LogRecord) -> int | None:
-    entry = _records.get(id(record.relativeCreated)) or _records.get(id(record))
+    entry = records.get(id(record.relativeCreated)) or records.get(id(record))
     return entry and entry[1]
 
 
