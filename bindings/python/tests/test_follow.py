@@ -351,3 +351,15 @@ def test_basic_config_keeps_its_console_and_doubles_nothing(programs, receiver, 
     ended = run(programs, source, receiver.url(), PYTHON_LOGDRIVE_URL=receiver.url())
     assert (ended.stdout, ended.stderr) == ("order\naudited\n", "")
     assert sorted(receiver.messages()) == ["audited", "order"]
+
+
+@pytest.mark.parametrize("method", ["fork", "spawn"])
+def test_a_silent_parent_delivers_for_its_pool(programs, receiver, method):
+    source = """
+        import logging, multiprocessing, sys
+        if __name__ == "__main__":
+            with multiprocessing.get_context(sys.argv[1]).Pool(1) as pool:
+                pool.map(logging.warning, ["first", "second"])
+    """
+    run(programs, source, method, PYTHON_LOGDRIVE_URL=receiver.url(name="shop").replace("linger=1ms", "linger=10s"))
+    assert sorted(receiver.messages()) == ["first", "second"]

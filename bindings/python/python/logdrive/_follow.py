@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import atexit
 import logging
 import os
 import sys
@@ -205,9 +206,17 @@ def _start(follower: Follower) -> None:
 
     _has_process_hooks = True
     _uncaught.install(_send_uncaught)
+
+    # A parent delivers what its children leave only if it has a client, even if it never logs.
+    atexit.register(_open_for_pool)
     if hasattr(os, "register_at_fork"):
-        # A parent delivers what its children leave only if it has a client.
         os.register_at_fork(before=_current_output)
+
+
+def _open_for_pool() -> None:
+    """A pool terminates its workers, which need not have been forked."""
+    if "multiprocessing.pool" in sys.modules:
+        _current_output()
 
 
 def _current_output() -> _Output | None:

@@ -85,7 +85,7 @@ def _begin(handler: Any, record: LogRecord) -> _Finish | None:
         if record.exc_info:
             _uncaught.note_logged(record.exc_info[1])
 
-        role = _roles.of_class(type(handler))
+        role = _roles.of(handler)
         if role is FORWARDER:
             return _begin_forwarding(handler, record)
         if role is OURS and _is_sent_by(handler, record):

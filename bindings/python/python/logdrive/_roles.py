@@ -26,7 +26,7 @@ CLASSES_MAX = 256
 
 
 @functools.lru_cache(CLASSES_MAX)
-def of_class(kind: type) -> str:
+def _of_class(kind: type) -> str:
     """Returns the role of the handlers of a class."""
     if issubclass(kind, _native.RecordHandler):
         return OURS
@@ -44,7 +44,7 @@ def of_class(kind: type) -> str:
 def of(handler: logging.Handler) -> str:
     """Returns the role of a handler."""
     kind: type = type(handler)
-    return of_class(kind)
+    return _of_class(kind)
 
 
 def handlers_of(start: Logger, level: int) -> list[Any]:
