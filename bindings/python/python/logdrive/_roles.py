@@ -1,8 +1,7 @@
-"""Tells what a handler of `logging` does with its records."""
+"""Tells which handlers of `logging` get a record, and what each does with it."""
 
 from __future__ import annotations
 
-import functools
 import logging
 from logging import Logger
 
@@ -24,10 +23,21 @@ OURS = "ours"
 _MODULES_OF_TOOLS = ("sentry_sdk.", "opentelemetry.", "_pytest.", "unittest.", "django.utils.log")
 CLASSES_MAX = 256
 
+_roles: dict[type, str] = {}
 
-@functools.lru_cache(CLASSES_MAX)
+
+def of(handler: logging.Handler) -> str:
+    """Returns the role of a handler, which depends only on its class."""
+    kind = type(handler)
+    role = _roles.get(kind)
+    if role is None:
+        role = _of_class(kind)
+        if len(_roles) < CLASSES_MAX:
+            _roles[kind] = role
+    return role
+
+
 def _of_class(kind: type) -> str:
-    """Returns the role of the handlers of a class."""
     if issubclass(kind, _native.RecordHandler):
         return OURS
 
@@ -39,12 +49,6 @@ def _of_class(kind: type) -> str:
         return DISCARDER
     is_tool = any(str(base.__module__).startswith(_MODULES_OF_TOOLS) for base in kind.__mro__)
     return TOOL if is_tool else WRITER
-
-
-def of(handler: logging.Handler) -> str:
-    """Returns the role of a handler."""
-    kind: type = type(handler)
-    return _of_class(kind)
 
 
 def handlers_of(start: Logger, level: int) -> list[Any]:
