@@ -62,6 +62,18 @@ def test_directives_apply_by_logger_and_path_and_the_rate_limit_by_line(shop):
     assert texts == ["query 0", "query 1", "by path", "bound", "direct"]
 
 
+def test_a_change_reaches_a_follower_through_the_console():
+    log = run("""
+        logdrive.follow(URL)
+        logging.basicConfig(level="INFO")
+        logging.info("started")
+        answer = tool("level", "debug")
+        assert "applied" in answer and "logdrive.Handler" not in answer, answer
+        logging.debug("query")
+    """)
+    assert "DEBUG query" in log
+
+
 def test_a_change_sets_the_levels_of_logging_and_the_reset_restores_them(shop, receiver):
     db, root, root_level = shop.getChild("db"), logging.getLogger(), logging.getLogger().level
     with logdrive.Client(receiver.url(), name="shop", level="info") as client:
