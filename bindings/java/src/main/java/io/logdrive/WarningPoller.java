@@ -1,5 +1,6 @@
 package io.logdrive;
 
+import io.logdrive.internal.PollingThread;
 import java.io.PrintStream;
 import java.nio.Buffer;
 import java.nio.ByteBuffer;
@@ -15,7 +16,7 @@ import java.util.concurrent.locks.ReentrantLock;
 import java.util.function.Consumer;
 
 /** Fetches a client's warnings and levels on a Java thread, so native threads never attach to the JVM. */
-final class WarningPoller {
+final class WarningPoller implements Runnable {
   static final Consumer<Warning> STANDARD_ERROR = warning -> System.err.println("logdrive: " + warning);
 
   /**
@@ -65,7 +66,8 @@ final class WarningPoller {
     poll();
   }
 
-  void run() {
+  @Override
+  public void run() {
     running.lock();
     try {
       if (!isStopped) {

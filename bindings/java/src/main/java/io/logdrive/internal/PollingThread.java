@@ -1,25 +1,30 @@
-package io.logdrive;
+package io.logdrive.internal;
 
 import java.util.ArrayList;
 import java.util.List;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.TimeUnit;
 
-/** The one thread that runs the {@link WarningPoller} of every client. It ends after the last one. */
-final class PollingThread {
-  static final long INTERVAL_MILLIS = 500;
+/** The one thread that runs the periodic tasks, such as each client's poll for warnings. It ends after the last one. Not API. */
+public final class PollingThread {
+  public static final long INTERVAL_MILLIS = 500;
 
   /** The lock of both static fields. */
-  private static final List<WarningPoller> POLLERS = new ArrayList<>();
+  private static final List<Runnable> POLLERS = new ArrayList<>();
 
   private static PollingThread current;
 
   private final CountDownLatch stopped = new CountDownLatch(1);
   private final Thread thread = new Thread(this::run, "logdrive-warnings");
 
-  static void add(WarningPoller poller) {
+  private PollingThread() {}
+
+  /** Runs a poller once in each interval, however often it is added. */
+  public static void add(Runnable poller) {
     synchronized (POLLERS) {
-      POLLERS.add(poller);
+      if (!POLLERS.contains(poller)) {
+        POLLERS.add(poller);
+      }
       if (current == null) {
         PollingThread next = new PollingThread();
         current = next.start() ? next : null;
@@ -28,7 +33,7 @@ final class PollingThread {
   }
 
   /** Joins the thread after the last poller, because servers would flag it as a leak. */
-  static void remove(WarningPoller poller) {
+  public static void remove(Runnable poller) {
     PollingThread ended = null;
     synchronized (POLLERS) {
       POLLERS.remove(poller);
@@ -87,12 +92,12 @@ final class PollingThread {
   }
 
   private static void runPollers() {
-    WarningPoller[] pollers;
+    Runnable[] pollers;
     synchronized (POLLERS) {
-      pollers = POLLERS.toArray(new WarningPoller[0]);
+      pollers = POLLERS.toArray(new Runnable[0]);
     }
 
-    for (WarningPoller poller : pollers) {
+    for (Runnable poller : pollers) {
       try {
         poller.run();
       } catch (RuntimeException | LinkageError thrown) {
