@@ -61,7 +61,13 @@
         <groupId>org.apache.maven.plugins</groupId>
         <artifactId>maven-compiler-plugin</artifactId>
         <version>3.14.1</version>
-        <configuration><proc>none</proc></configuration>
+        <configuration>
+          <proc>none</proc>
+          <compileSourceRoots>
+            <root>${project.basedir}/src/main/java</root>
+            <root>${project.basedir}/src/main/${logging.starter}</root>
+          </compileSourceRoots>
+        </configuration>
       </plugin>
       <plugin>
         <groupId>org.springframework.boot</groupId>

@@ -1,5 +1,8 @@
 package io.logdrive.internal;
 
+import io.logdrive.internal.Connection.Health;
+import java.util.Collections;
+import java.util.IdentityHashMap;
 import java.util.List;
 import java.util.Set;
 import java.util.regex.Matcher;
@@ -11,6 +14,9 @@ public abstract class Routing {
   private static final Pattern MASKING_CONVERTER =
       Pattern.compile("%[-.\\d]*(replace|nopex|maxLen)|%[-\\d]*\\.-?\\d+(m|msg|message)\\b");
 
+  /** The appenders that the loggers have, directly or through a wrapper that shows them. */
+  protected final Set<Object> referenced = Collections.newSetFromMap(new IdentityHashMap<>());
+
   /** Returns the loggers that have a configuration of their own. */
   public abstract List<LoggerRoutes> loggers();
 
@@ -20,6 +26,14 @@ public abstract class Routing {
   /** Returns whether events may reach an appender that no route shows. */
   public final boolean hasOpaqueRoute() {
     return loggers().stream().flatMap(logger -> logger.routes.stream()).anyMatch(route -> route.isOpaque);
+  }
+
+  /** Tells whether events still reach an appender that a logger once had. */
+  public final Health healthOf(Object appender) {
+    if (referenced.contains(appender)) {
+      return Health.INTACT;
+    }
+    return hasOpaqueRoute() ? Health.HIDDEN : Health.BROKEN;
   }
 
   /** Returns a clause that names a converter of the framework that may mask an event, or null. */

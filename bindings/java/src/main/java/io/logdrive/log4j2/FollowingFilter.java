@@ -1,12 +1,12 @@
 package io.logdrive.log4j2;
 
 import io.logdrive.Severity;
+import io.logdrive.internal.Connection;
 import io.logdrive.internal.Duplicates;
 import io.logdrive.internal.LoggerRoutes;
 import io.logdrive.internal.Route;
 import java.util.Arrays;
 import java.util.HashMap;
-import java.util.List;
 import java.util.Map;
 import org.apache.logging.log4j.core.Appender;
 import org.apache.logging.log4j.core.Filter;
@@ -22,21 +22,28 @@ import org.apache.logging.log4j.core.filter.Filterable;
  * Copies the events that another appender accepts. It is that appender's first filter, because an ACCEPT skips
  * the later ones. It asks the others itself and returns their decision, so each still sees an event once.
  */
-final class FollowingFilter extends AbstractFilter {
+final class FollowingFilter extends AbstractFilter implements Connection {
   private final Configuration configuration;
+  private final Appender appender;
+  /** The same appender. */
   private final Filterable followed;
   private final AppenderControl follower;
+  /** Whether the followed appender was behind a wrapper that hides it from the start. */
+  private final boolean wasHidden;
   /** By logger and severity, how often an event reaches the followed appender. */
   private final Map<String, int[]> copies = new HashMap<>();
   /** Null if no event does so twice. */
   private final Duplicates duplicates;
 
-  FollowingFilter(Configuration configuration, List<LoggerRoutes> loggers, String name, LogdriveAppender follower) {
+  FollowingFilter(Configuration configuration, Log4jRouting routing, Appender appender, LogdriveAppender follower) {
     this.configuration = configuration;
     this.follower = new AppenderControl(follower, null, null);
-    followed = (Filterable) configuration.<Appender>getAppender(name);
+    this.appender = appender;
+    followed = (Filterable) appender;
+    wasHidden = routing.healthOf(appender) == Health.HIDDEN;
 
-    for (LoggerRoutes logger : loggers) {
+    String name = appender.getName();
+    for (LoggerRoutes logger : routing.loggers()) {
       copies.put(logger.name, Arrays.stream(Severity.values()).mapToInt(it -> countCopies(logger, it, name)).toArray());
     }
     boolean hasDuplicates = copies.values().stream().flatMapToInt(Arrays::stream).anyMatch(count -> count > 1);
@@ -83,7 +90,33 @@ final class FollowingFilter extends AbstractFilter {
     followed.removeFilter(others);
   }
 
-  void remove() {
+  @Override
+  public Health health() {
+    Filter chain = followed.getFilter();
+    boolean isInChain = chain instanceof CompositeFilter && Arrays.asList(((CompositeFilter) chain).getFiltersArray()).contains(this);
+    if (chain != this && !isInChain) {
+      return Health.BROKEN;
+    }
+
+    // Log4j passes events to a stopped appender too.
+    return configuration.getRootLogger().getAppenders().containsValue(appender) ? Health.INTACT : healthOfRoutes();
+  }
+
+  private Health healthOfRoutes() {
+    Log4jRouting routing = new Log4jRouting(configuration);
+    Appender named = routing.appender(appender.getName());
+    // The configuration may still list a predecessor that nothing uses.
+    boolean isReplaced = named != appender && (wasHidden || routing.healthOf(named) == Health.INTACT);
+    if (isReplaced) {
+      return Health.BROKEN;
+    }
+
+    Health way = routing.healthOf(appender);
+    return way == Health.HIDDEN && wasHidden ? Health.INTACT : way;
+  }
+
+  @Override
+  public void close() {
     followed.removeFilter(this);
   }
 

@@ -1,11 +1,14 @@
 package io.logdrive.log4j2;
 
 import io.logdrive.Severity;
+import io.logdrive.internal.Connection;
 import io.logdrive.internal.LoggerRoutes;
 import io.logdrive.internal.Route;
 import io.logdrive.internal.Routing;
 import java.util.ArrayList;
+import java.util.HashMap;
 import java.util.List;
+import java.util.Map;
 import java.util.Set;
 import java.util.TreeSet;
 import org.apache.logging.log4j.Level;
@@ -27,6 +30,8 @@ import org.apache.logging.log4j.core.layout.PatternLayout;
 public final class Log4jRouting extends Routing {
   private final Configuration configuration;
   private final List<LoggerRoutes> loggers = new ArrayList<>();
+  /** The application's appenders on the routes. If several have one name, the root logger's counts. */
+  private final Map<String, Appender> inUse = new HashMap<>();
 
   /** Reads the configuration, which need not have started. */
   public Log4jRouting(Configuration configuration) {
@@ -54,8 +59,14 @@ public final class Log4jRouting extends Routing {
       logger.routes.forEach(route -> names.add(route.appender()));
     }
 
-    names.removeIf(name -> !isFollowable(configuration.getAppender(name)));
+    names.removeIf(name -> !isFollowable(appender(name)));
     return names;
+  }
+
+  /** Returns the appender of this name, or null. The configuration keeps the first, even if code has given the loggers another. */
+  public Appender appender(String name) {
+    Appender used = inUse.get(name);
+    return used == null ? configuration.getAppender(name) : used;
   }
 
   private static boolean isFollowable(Appender appender) {
@@ -67,15 +78,11 @@ public final class Log4jRouting extends Routing {
     return appender.getClass().getName().startsWith("org.apache.logging.log4j.");
   }
 
-  /**
-   * Passes the events of a followable appender to {@code follower}.
-   *
-   * @return an action that ends this
-   */
-  public Runnable follow(String name, LogdriveAppender follower) {
-    FollowingFilter filter = new FollowingFilter(configuration, loggers, name, follower);
+  /** Passes the events of a followable appender to {@code follower}. */
+  public Connection follow(String name, LogdriveAppender follower) {
+    FollowingFilter filter = new FollowingFilter(configuration, this, appender(name), follower);
     filter.install();
-    return filter::remove;
+    return filter;
   }
 
   private LoggerRoutes read(LoggerConfig logger) {
@@ -109,10 +116,16 @@ public final class Log4jRouting extends Routing {
   }
 
   private void addRoutes(Appender appender, Route start, List<Route> routes) {
-    if (appender == null || appender instanceof LogdriveAppender || start.names.contains(appender.getName())) {
+    if (appender == null || start.names.contains(appender.getName())) {
       return;
     }
 
+    referenced.add(appender);
+    if (appender instanceof LogdriveAppender) {
+      return;
+    }
+
+    inUse.putIfAbsent(appender.getName(), appender);
     Route route = start.to(appender.getName());
     if (appender instanceof Filterable) {
       route.severities.removeIf(severity -> isDenied(((Filterable) appender).getFilter(), severity, route));

@@ -1,10 +1,12 @@
 package io.logdrive.logback;
 
+import ch.qos.logback.classic.Logger;
 import ch.qos.logback.classic.LoggerContext;
 import ch.qos.logback.classic.spi.ILoggingEvent;
 import ch.qos.logback.core.Appender;
 import ch.qos.logback.core.filter.Filter;
 import ch.qos.logback.core.spi.FilterReply;
+import io.logdrive.internal.Connection;
 import io.logdrive.internal.Duplicates;
 import java.util.ArrayList;
 import java.util.List;
@@ -13,7 +15,8 @@ import java.util.List;
  * Copies the events that another appender accepts. It is that appender's first filter, because an ACCEPT skips
  * the later ones. It asks the others itself and returns their decision, so each still sees an event once.
  */
-final class FollowingFilter extends Filter<ILoggingEvent> {
+final class FollowingFilter extends Filter<ILoggingEvent> implements Connection {
+  private final LoggerContext loggers;
   private final Appender<ILoggingEvent> followed;
   private final LogdriveAppender follower;
   private final Dispatch dispatch;
@@ -24,6 +27,7 @@ final class FollowingFilter extends Filter<ILoggingEvent> {
   private volatile boolean isInstalled;
 
   FollowingFilter(LoggerContext context, Appender<ILoggingEvent> followed, LogdriveAppender follower) {
+    loggers = context;
     this.followed = followed;
     this.follower = follower;
     dispatch = new Dispatch(context, follower);
@@ -36,14 +40,30 @@ final class FollowingFilter extends Filter<ILoggingEvent> {
     isInstalled = true;
   }
 
-  void remove() {
+  @Override
+  public Health health() {
+    if (!followed.getCopyOfAttachedFiltersList().contains(this)) {
+      return Health.BROKEN;
+    }
+
+    Health way = dispatch.copies(Logger.ROOT_LOGGER_NAME, followed) > 0 ? Health.INTACT : healthOfRoutes();
+    return way == Health.INTACT && !followed.isStarted() ? Health.FOLLOWED_STOPPED : way;
+  }
+
+  private Health healthOfRoutes() {
+    LogbackRouting routing = new LogbackRouting(loggers);
+    Appender<ILoggingEvent> named = routing.appender(String.valueOf(followed.getName()));
+    boolean isReplaced = named != null && named != followed;
+    return isReplaced ? Health.BROKEN : routing.healthOf(followed);
+  }
+
+  @Override
+  public void close() {
     isInstalled = false;
 
     List<Filter<ILoggingEvent>> filters = new ArrayList<>(followed.getCopyOfAttachedFiltersList());
     if (filters.remove(this)) {
       setFilters(filters);
-    } else {
-      follower.warn("nothing was sent after the application cleared the filters of '" + followed.getName() + "'");
     }
   }
 

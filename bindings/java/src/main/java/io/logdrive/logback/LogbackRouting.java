@@ -12,6 +12,7 @@ import ch.qos.logback.core.sift.SiftingAppenderBase;
 import ch.qos.logback.core.spi.AppenderAttachable;
 import ch.qos.logback.core.spi.FilterReply;
 import io.logdrive.Severity;
+import io.logdrive.internal.Connection;
 import io.logdrive.internal.LoggerRoutes;
 import io.logdrive.internal.Route;
 import io.logdrive.internal.Routing;
@@ -55,19 +56,20 @@ public final class LogbackRouting extends Routing {
     return followable.keySet();
   }
 
-  /**
-   * Starts {@code follower} with the encoder of a followable appender, and passes it that appender's events.
-   *
-   * @return an action that ends this
-   */
-  public Runnable follow(String name, LogdriveAppender follower) {
-    OutputStreamAppender<ILoggingEvent> followed = followable.get(name);
+  /** Returns the followable appender of this name, or null. If several have it, the root logger's counts. */
+  OutputStreamAppender<ILoggingEvent> appender(String name) {
+    return followable.get(name);
+  }
+
+  /** Starts {@code follower} with the encoder of a followable appender, and passes it that appender's events. */
+  public Connection follow(String name, LogdriveAppender follower) {
+    OutputStreamAppender<ILoggingEvent> followed = appender(name);
     follower.setEncoder(followed.getEncoder());
     follower.start();
 
     FollowingFilter filter = new FollowingFilter(context, followed, follower);
     filter.install();
-    return filter::remove;
+    return filter;
   }
 
   private LoggerRoutes read(Logger logger) {
@@ -92,6 +94,8 @@ public final class LogbackRouting extends Routing {
   private void addRoutes(AppenderAttachable<ILoggingEvent> parent, Route start, List<Route> routes) {
     for (Iterator<Appender<ILoggingEvent>> all = parent.iteratorForAppenders(); all.hasNext(); ) {
       Appender<ILoggingEvent> appender = all.next();
+      referenced.add(appender);
+
       Route route = start.to(appender.getName());
       route.severities.removeIf(severity -> isDenied(appender, severity, route));
 
@@ -145,7 +149,7 @@ public final class LogbackRouting extends Routing {
       return;
     }
 
-    followable.put(route.appender(), writer);
+    followable.putIfAbsent(route.appender(), writer);
     if (route.masking.get() == null) {
       route.masking = () -> masking(writer.getEncoder());
     }

@@ -3,6 +3,8 @@ package io.logdrive.spring;
 import io.logdrive.Client;
 import io.logdrive.LogdriveException;
 import io.logdrive.internal.AppenderCore;
+import io.logdrive.internal.Connection.Health;
+import io.logdrive.internal.PollingThread;
 import java.lang.ref.WeakReference;
 import java.util.ArrayList;
 import java.util.List;
@@ -11,8 +13,12 @@ import org.springframework.core.env.Environment;
 
 /** The one appender that the applications of this process share. The newest that sets a URL or turns it off decides. */
 final class Attachment {
+  private static final String NOT_DELIVERED = "nothing is delivered since logging was reconfigured: ";
+
   /** Oldest first. */
   private static final List<Request> REQUESTS = new ArrayList<>();
+  /** Is polled while a request wants the appender, because a stopped appender's client no longer is. */
+  private static final Runnable CHECK = Attachment::check;
 
   /** Null until the first attempt to attach. */
   private static RootLogger root;
@@ -22,6 +28,8 @@ final class Attachment {
   private static int level;
   /** Whether a warning has said that nothing is delivered. */
   private static boolean isInterrupted;
+  /** The latest warning of {@link Differences}, which is not repeated. */
+  private static String differences;
 
   /** What a running application wants. */
   private static final class Request {
@@ -49,6 +57,11 @@ final class Attachment {
     if (isAttached() && settings.hasOptionsOf(attached)) {
       return true;
     }
+    return replace(settings);
+  }
+
+  /** Like {@link #attach}, even if the appender has these options. */
+  private static boolean replace(Settings settings) {
     if (!settings.isForced && !ownAppenders().isEmpty()) {
       return false;
     }
@@ -93,6 +106,10 @@ final class Attachment {
   static synchronized void request(Object owner, Settings settings) {
     REQUESTS.add(new Request(owner, settings));
     restore(false);
+
+    if (settings != null) {
+      PollingThread.add(CHECK);
+    }
   }
 
   /** Returns whether the owner had a request. The appender stays as it is. */
@@ -102,8 +119,14 @@ final class Attachment {
 
   /** Returns the appender to the remaining applications. Without any, it stays for the records of the shutdown. */
   static synchronized void release(Object owner) {
+    // A short program can end before the next poll.
+    check();
+
     if (forget(owner)) {
       restore(false);
+    }
+    if (REQUESTS.stream().allMatch(request -> request.settings == null)) {
+      PollingThread.remove(CHECK);
     }
   }
 
@@ -167,17 +190,64 @@ final class Attachment {
       }
       isInterrupted = false;
     } catch (RuntimeException failed) {
-      if (!isInterrupted) {
-        warn("nothing is delivered since logging was reconfigured: " + failed.getMessage());
-      }
-      isInterrupted = true;
+      interrupt(NOT_DELIVERED + failed.getMessage());
     }
     return !isInterrupted;
   }
 
-  /** Returns the warning of {@link Differences} for the attached appender, or null. */
-  static synchronized String differences(Environment environment) {
-    return Differences.describe(root.routing(), environment, level);
+  /** Attaches again or warns if code has replaced, detached or stopped an appender, of which no framework tells. Never throws. */
+  static synchronized void check() {
+    Request current = currentRequest();
+    if (current == null || !agree(current.settings, attached)) {
+      return;
+    }
+
+    try {
+      Health health = root.health();
+      if (health != null) {
+        handle(health, current);
+      }
+    } catch (RuntimeException failed) {
+      interrupt(NOT_DELIVERED + failed.getMessage());
+    }
+  }
+
+  /** Unless it can attach again, it leaves the appender in place, so that the application can undo its change. */
+  private static void handle(Health health, Request current) {
+    if (health == Health.FOLLOWED_STOPPED) {
+      interrupt("nothing is delivered, because the followed appender `" + attached.followed + "` has stopped or could not start");
+    } else if (health == Health.HIDDEN) {
+      String appender = attached.followed == null ? "logdrive's appender" : "the followed appender `" + attached.followed + "`";
+      interrupt("the application has detached " + appender + ", so nothing is delivered unless another appender passes events to it");
+    } else if (health == Health.BROKEN && !replace(attached)) {
+      interrupt("the appender of logdrive.url gets no events, and is not attached again because the application has its own");
+    } else if (health == Health.BROKEN || isInterrupted) {
+      warn("delivery has resumed after the application changed its appenders, and the records in between may be missing");
+      isInterrupted = false;
+
+      // The application's new appenders may mask what ours sends.
+      Object owner = current.owner.get();
+      if (owner instanceof ApplicationContext) {
+        warnOfDifferences(((ApplicationContext) owner).getEnvironment(), current.settings);
+      }
+    }
+  }
+
+  /** Warns once, until delivery resumes. */
+  private static void interrupt(String message) {
+    if (!isInterrupted) {
+      warn(message);
+    }
+    isInterrupted = true;
+  }
+
+  /** Gives the warning of {@link Differences} for the attached appender, if there is a new one. */
+  static synchronized void warnOfDifferences(Environment environment, Settings settings) {
+    String found = settings.hasFollowProperty ? null : Differences.describe(root.routing(), environment, level);
+    if (found != null && !found.equals(differences)) {
+      differences = found;
+      warn(found);
+    }
   }
 
   /** Returns whether an appender of the application sends to this URL. */

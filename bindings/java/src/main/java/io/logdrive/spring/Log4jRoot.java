@@ -1,10 +1,13 @@
 package io.logdrive.spring;
 
 import io.logdrive.Client;
+import io.logdrive.internal.Connection;
+import io.logdrive.internal.Connection.Health;
 import io.logdrive.log4j2.Log4jRouting;
 import io.logdrive.log4j2.LogdriveAppender;
 import java.util.Map;
 import org.apache.logging.log4j.LogManager;
+import org.apache.logging.log4j.core.Layout;
 import org.apache.logging.log4j.core.LifeCycle;
 import org.apache.logging.log4j.core.LoggerContext;
 import org.apache.logging.log4j.core.config.Configuration;
@@ -25,8 +28,8 @@ final class Log4jRoot implements RootLogger {
   private LogdriveAppender appender;
   /** The configuration that has the appender, and stops it. */
   private Configuration owner;
-  /** Ends the flow of events to the appender. */
-  private Runnable disconnect;
+  /** Null until the first appender is attached, and after {@link #detach}. */
+  private Connection connection;
 
   private Log4jRoot(LoggerContext context, ReloadListener onReload) {
     this.context = context;
@@ -114,41 +117,60 @@ final class Log4jRoot implements RootLogger {
     detach();
 
     owner = latestConfiguration();
-    appender = build(url, options, followed);
+    Log4jRouting routing = new Log4jRouting(owner);
+    appender = build(url, options, followed == null ? null : routing.appender(followed).getLayout());
     // A configuration starts the appenders that it has by then.
     if (owner.isStarted()) {
       appender.start();
     }
     owner.addAppender(appender);
 
-    disconnect = followed == null ? addToRoot() : routing().follow(followed, appender);
+    connection = followed == null ? addToRoot() : routing.follow(followed, appender);
     context.updateLoggers();
   }
 
-  private Runnable addToRoot() {
+  private Connection addToRoot() {
     owner.getRootLogger().addAppender(appender, null, null);
-    return () -> owner.getRootLogger().removeAppender(appender.getName());
+
+    return new Connection() {
+      @Override
+      public Health health() {
+        boolean isOnRoot = owner.getRootLogger().getAppenders().containsValue(appender);
+        return isOnRoot ? Health.INTACT : new Log4jRouting(owner).healthOf(appender);
+      }
+
+      @Override
+      public void close() {
+        owner.getRootLogger().removeAppender(appender.getName());
+      }
+    };
   }
 
   @Override
   public void detach() {
-    if (isAttached()) {
-      disconnect.run();
-      owner.getAppenders().remove(appender.getName());
+    Connection ended = connection;
+    connection = null;
+    // An earlier configuration stops its appender itself.
+    if (ended == null || owner != latestConfiguration()) {
+      return;
+    }
+
+    ended.close();
+    owner.getAppenders().remove(appender.getName(), appender);
+    // A second stop would release a manager that another appender may share.
+    if (!appender.isStopped()) {
       appender.stop();
     }
   }
 
-  private <B extends LogdriveAppender.Builder<B>> LogdriveAppender build(String url, Map<String, String> options, String followed) {
+  private <B extends LogdriveAppender.Builder<B>> LogdriveAppender build(String url, Map<String, String> options, Layout<?> layout) {
     Property[] properties =
         options.entrySet().stream().map(option -> Property.createProperty(option.getKey(), option.getValue())).toArray(Property[]::new);
     // Log4j ignores a second appender of the same name.
     String name = owner.getAppender(APPENDER_NAME) == null ? APPENDER_NAME : APPENDER_NAME + "-spring";
 
     B builder = LogdriveAppender.newBuilder();
-    if (followed != null) {
-      builder.setLayout(owner.getAppender(followed).getLayout());
-    }
+    builder.setLayout(layout);
 
     LogdriveAppender built = builder.setName(name).setConfiguration(owner).setPropertyArray(properties).setUrl(url).build();
     if (built == null) {
@@ -160,6 +182,21 @@ final class Log4jRoot implements RootLogger {
   @Override
   public boolean isAttached() {
     return latestClient() != null && owner == latestConfiguration();
+  }
+
+  @Override
+  public Health health() {
+    if (connection == null || !isInService()) {
+      return null;
+    }
+
+    Health health = appender.isStopped() ? Health.BROKEN : connection.health();
+    // A reload or the shutdown may have begun meanwhile.
+    return isInService() ? health : null;
+  }
+
+  private boolean isInService() {
+    return context.isStarted() && owner.isStarted() && owner == latestConfiguration();
   }
 
   @Override

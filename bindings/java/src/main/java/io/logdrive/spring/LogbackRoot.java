@@ -7,6 +7,8 @@ import ch.qos.logback.classic.spi.LoggerContextListener;
 import ch.qos.logback.classic.turbo.TurboFilter;
 import ch.qos.logback.core.spi.FilterReply;
 import io.logdrive.Client;
+import io.logdrive.internal.Connection;
+import io.logdrive.internal.Connection.Health;
 import io.logdrive.logback.LogbackRouting;
 import io.logdrive.logback.LogdriveAppender;
 import java.util.Map;
@@ -20,12 +22,14 @@ import org.slf4j.Marker;
 final class LogbackRoot implements RootLogger, LoggerContextListener {
   /** How long Logback may take to load a configuration. */
   private static final long RELOAD_NANOS_MAX = TimeUnit.SECONDS.toNanos(10);
+  /** Names an object of the context. A reset removes it before it stops the appenders, and calls the listeners only afterwards. */
+  private static final String RESET_MARKER = LogbackRoot.class.getName();
 
   private final LoggerContext context;
   private final Logger root;
   private final ReloadListener onReload;
-  /** Ends the flow of events to the appender, or is null. A reset takes it without the lock of {@link Attachment}. */
-  private final AtomicReference<Runnable> disconnect = new AtomicReference<>();
+  /** Null while no appender is attached. A reset takes it without the lock of {@link Attachment}. */
+  private final AtomicReference<Connection> connection = new AtomicReference<>();
   /** Null until the first is attached. */
   private volatile LogdriveAppender appender;
 
@@ -55,25 +59,37 @@ final class LogbackRoot implements RootLogger, LoggerContextListener {
     options.forEach((name, value) -> added.addOption(name + "=" + value));
 
     // The new appender comes first, so that other threads' events reach at least one.
-    Runnable disconnectAdded = followed == null ? addToRoot(added) : routing().follow(followed, added);
+    Connection toAdded = followed == null ? addToRoot(added) : routing().follow(followed, added);
     detach();
     appender = added;
-    disconnect.set(disconnectAdded);
+    connection.set(toAdded);
 
+    context.putObject(RESET_MARKER, RESET_MARKER);
     listen();
   }
 
-  private Runnable addToRoot(LogdriveAppender added) {
+  private Connection addToRoot(LogdriveAppender added) {
     added.start();
     root.addAppender(added);
-    return () -> root.detachAppender(added);
+
+    return new Connection() {
+      @Override
+      public Health health() {
+        return root.isAttached(added) ? Health.INTACT : routing().healthOf(added);
+      }
+
+      @Override
+      public void close() {
+        root.detachAppender(added);
+      }
+    };
   }
 
   @Override
   public void detach() {
-    Runnable action = disconnect.getAndSet(null);
-    if (action != null) {
-      action.run();
+    Connection ended = connection.getAndSet(null);
+    if (ended != null) {
+      ended.close();
       appender.stop();
     }
   }
@@ -87,6 +103,18 @@ final class LogbackRoot implements RootLogger, LoggerContextListener {
   @Override
   public boolean isAttached() {
     return appender != null && appender.isStarted();
+  }
+
+  @Override
+  public Health health() {
+    Connection current = connection.get();
+    if (current == null) {
+      return null;
+    }
+
+    Health health = appender.isStarted() ? current.health() : Health.BROKEN;
+    // Last, because a reset may have begun meanwhile.
+    return context.getObject(RESET_MARKER) == null ? null : health;
   }
 
   @Override

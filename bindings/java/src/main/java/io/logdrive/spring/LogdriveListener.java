@@ -4,7 +4,6 @@ import io.logdrive.internal.AppenderCore;
 import java.util.List;
 import java.util.Set;
 import java.util.TreeSet;
-import java.util.concurrent.atomic.AtomicReference;
 import java.util.logging.Logger;
 import org.springframework.beans.factory.support.DefaultSingletonBeanRegistry;
 import org.springframework.boot.SpringApplication;
@@ -36,9 +35,6 @@ public final class LogdriveListener implements ApplicationListener<SpringApplica
   private static final String METERS_BEAN = "io.logdrive.spring.meters";
   private static final String RELEASE_BEAN = "io.logdrive.spring.release";
 
-  /** The latest warning of {@link Differences}, which further contexts do not repeat. */
-  private static final AtomicReference<String> DIFFERENCES = new AtomicReference<>();
-
   private final OwnUse ownUse = new OwnUse();
 
   /** Called by Spring Boot. */
@@ -52,6 +48,9 @@ public final class LogdriveListener implements ApplicationListener<SpringApplica
 
   @Override
   public void onApplicationEvent(SpringApplicationEvent event) {
+    // Beans often change the appenders, and the records of the start should not wait for the next poll.
+    Attachment.check();
+
     if (event instanceof ApplicationEnvironmentPreparedEvent) {
       attachEarly(event.getSpringApplication(), ((ApplicationEnvironmentPreparedEvent) event).getEnvironment());
     } else if (event instanceof ApplicationContextInitializedEvent) {
@@ -165,10 +164,7 @@ public final class LogdriveListener implements ApplicationListener<SpringApplica
       Attachment.warn("an unresolved placeholder is used as plain text in " + String.join(", ", unresolved) + "; define it, or give it a default");
     }
 
-    String differences = settings.hasFollowProperty ? null : Attachment.differences(environment);
-    if (differences != null && !differences.equals(DIFFERENCES.getAndSet(differences))) {
-      Attachment.warn(differences);
-    }
+    Attachment.warnOfDifferences(environment, settings);
   }
 
   /** A property must not change an appender that the application has declared, but one such as {@code redact} may be relied on. */

@@ -1,6 +1,7 @@
 package io.logdrive.spring;
 
 import io.logdrive.Client;
+import io.logdrive.internal.Connection.Health;
 import io.logdrive.internal.Routing;
 import java.util.Map;
 import org.springframework.util.ClassUtils;
@@ -52,6 +53,9 @@ interface RootLogger {
 
   /** Returns whether the latest configuration has the appender. */
   boolean isAttached();
+
+  /** Returns null if there is nothing to judge: no appender was added to this configuration, or the framework reloads or stops. */
+  Health health();
 
   /** Returns the client of the latest appender, or null if that has stopped. */
   Client latestClient();

@@ -42,6 +42,8 @@ class SpringBootIT {
   private static final Pattern ADDRESS = Pattern.compile("listening on ([\\d.:]+)\"");
   private static final String GAP_WARNING = "may be missing";
   private static final String HIERARCHY_WARNING = "cannot overrule its parent or a sibling";
+  private static final String RESUMED_WARNING = "delivery has resumed after the application changed its appenders";
+  private static final String FOLLOW_CONSOLE = "--logging.logdrive.follow=CONSOLE";
   private static final String ROUTES = "--logging.config=classpath:routes-" + FRAMEWORK + ".xml";
   private static final ObjectMapper JSON = new ObjectMapper();
 
@@ -280,6 +282,81 @@ class SpringBootIT {
     assertEquals(lines.stream().sorted().toList(), receiver.texts().stream().sorted().toList());
     assertEquals(name.equals("FILE"), lines.toString().contains("step: debug"));
     assertFalse(receiver.json().toString().contains("4111111111111111"));
+  }
+
+  @Test
+  void aChangeOfTheFollowedAppenderIsReportedAndSendsNothingUnmasked() throws Exception {
+    runScenario("job.Changes", "followed", FOLLOW_CONSOLE);
+
+    List<String> written = read("stdout").lines().filter(it -> it.startsWith("step: ")).sorted().toList();
+    assertEquals(written, steps(), this::output);
+    assertTrue(written.size() >= 5 && written.stream().allMatch(it -> it.endsWith(" ****")), this::output);
+    assertEquals(4, warnings(RESUMED_WARNING), this::output);
+    assertEquals(FRAMEWORK.equals("log4j2") ? 0 : 1, warnings("`CONSOLE` has stopped"), this::output);
+    assertEquals(1, warnings("`CONSOLE` is not an appender in use"), this::output);
+    assertEquals(1, warnings("unless another appender passes events to it"), this::output);
+    receiver.verified();
+  }
+
+  @Test
+  void ourAppenderIsAttachedAgainUnlessAWrapperMayHaveIt() throws Exception {
+    runScenario("job.Changes", "ours");
+
+    Stream<String> delivered = Stream.of("detached", "hidden", "masked elsewhere", "stopped");
+    assertEquals(delivered.map(name -> "step: " + name + " 5500000000000004").toList(), steps(), this::output);
+    assertEquals(3, warnings(RESUMED_WARNING), this::output);
+    assertEquals(1, warnings("whose pattern has %replace"), this::output);
+    assertEquals(1, warnings("unless another appender passes events to it"), this::output);
+    receiver.verified();
+  }
+
+  @Test
+  void theStartAndTheCloseDoNotWaitForAPoll() throws Exception {
+    runScenario("job.Changes", "bean", FOLLOW_CONSOLE);
+
+    assertEquals(List.of("step: started"), steps(), this::output);
+    assertEquals(1, warnings(RESUMED_WARNING), this::output);
+    assertEquals(1, warnings("nothing is delivered"), this::output);
+  }
+
+  @Test
+  void aSlowReloadOrShutdownIsNotTakenForAChange() throws Exception {
+    runScenario("job.Changes", "slow");
+
+    assertEquals(List.of("step: reloaded"), steps(), this::output);
+    assertEquals(1, warnings("logging was reconfigured, and records"), this::output);
+    assertEquals(1, warnings(""), this::output);
+  }
+
+  @Test
+  void aFollowedFileThatAReloadCannotOpenIsReported() throws Exception {
+    String log4j =
+        """
+        <Configuration monitorInterval="1">
+          <Appenders><File name="file" fileName="OFF/app.log"><PatternLayout pattern="%m%n"/></File></Appenders>
+          <Loggers><Root level="INFO"><AppenderRef ref="file"/></Root><Logger name="probe" level="OFF"/></Loggers>
+        </Configuration>
+        """;
+    String logback =
+        """
+        <configuration scan="true" scanPeriod="1 second">
+          <appender name="file" class="ch.qos.logback.core.FileAppender">
+            <file>OFF/app.log</file>
+            <encoder><pattern>%m%n</pattern></encoder>
+          </appender>
+          <root level="INFO"><appender-ref ref="file"/></root>
+          <logger name="probe" level="OFF"/>
+        </configuration>
+        """;
+    Path file = Files.writeString(receiver.dir().resolve("watched.xml"), FRAMEWORK.equals("log4j2") ? log4j : logback);
+    // The edit replaces OFF by TRACE, which then cannot become a directory.
+    Files.createFile(receiver.dir().resolve("TRACE"));
+
+    runJob(0, "-Dscenario=edit", "--logging.config=" + file, "--logging.logdrive.follow=file");
+
+    List<String> warnings = read("stderr").lines().filter(it -> it.startsWith("logdrive: ")).toList();
+    assertFalse(steps().contains("step: edited"));
+    assertTrue(warnings.get(warnings.size() - 1).contains("nothing is delivered"), warnings::toString);
   }
 
   @Test

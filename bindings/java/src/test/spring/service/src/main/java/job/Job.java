@@ -82,7 +82,7 @@ public class Job {
   }
 
   /** Reconfigures the framework from code. Only one framework is on the class path. */
-  private static void reload() throws ReflectiveOperationException {
+  static void reload() throws ReflectiveOperationException {
     Object factory = LoggerFactory.getILoggerFactory();
     if (factory.getClass().getName().startsWith("ch.qos.logback.")) {
       factory.getClass().getMethod("reset").invoke(factory);
