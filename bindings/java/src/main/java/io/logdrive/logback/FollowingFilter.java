@@ -4,6 +4,8 @@ import ch.qos.logback.classic.Logger;
 import ch.qos.logback.classic.LoggerContext;
 import ch.qos.logback.classic.spi.ILoggingEvent;
 import ch.qos.logback.core.Appender;
+import ch.qos.logback.core.OutputStreamAppender;
+import ch.qos.logback.core.encoder.Encoder;
 import ch.qos.logback.core.filter.Filter;
 import ch.qos.logback.core.spi.FilterReply;
 import io.logdrive.internal.Connection;
@@ -17,7 +19,7 @@ import java.util.List;
  */
 final class FollowingFilter extends Filter<ILoggingEvent> implements Connection {
   private final LoggerContext loggers;
-  private final Appender<ILoggingEvent> followed;
+  private final OutputStreamAppender<ILoggingEvent> followed;
   private final LogdriveAppender follower;
   private final Dispatch dispatch;
   private final Duplicates duplicates = new Duplicates();
@@ -26,7 +28,7 @@ final class FollowingFilter extends Filter<ILoggingEvent> implements Connection 
   /** False while the chain may lack some of the other filters. */
   private volatile boolean isInstalled;
 
-  FollowingFilter(LoggerContext context, Appender<ILoggingEvent> followed, LogdriveAppender follower) {
+  FollowingFilter(LoggerContext context, OutputStreamAppender<ILoggingEvent> followed, LogdriveAppender follower) {
     loggers = context;
     this.followed = followed;
     this.follower = follower;
@@ -81,6 +83,12 @@ final class FollowingFilter extends Filter<ILoggingEvent> implements Connection 
     }
     if (isDenied(event)) {
       return FilterReply.DENY;
+    }
+
+    // The application may have set another, which masks more. Without any, the follower would send the event as it is.
+    Encoder<ILoggingEvent> encoder = followed.getEncoder();
+    if (encoder != follower.encoder && encoder != null) {
+      follower.setEncoder(encoder);
     }
 
     int copies = dispatch.copies(event.getLoggerName(), followed);

@@ -3,9 +3,11 @@ package io.logdrive.frameworks;
 import static java.nio.charset.StandardCharsets.UTF_8;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 
+import ch.qos.logback.classic.encoder.PatternLayoutEncoder;
 import ch.qos.logback.classic.joran.JoranConfigurator;
 import ch.qos.logback.classic.spi.ILoggingEvent;
 import ch.qos.logback.classic.util.LogbackMDCAdapter;
+import ch.qos.logback.core.OutputStreamAppender;
 import ch.qos.logback.core.filter.Filter;
 import ch.qos.logback.core.spi.FilterReply;
 import io.logdrive.log4j2.Log4jRouting;
@@ -14,6 +16,7 @@ import io.logdrive.logback.LogbackRouting;
 import io.logdrive.support.Receiver;
 import java.io.ByteArrayInputStream;
 import java.io.IOException;
+import java.io.OutputStream;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.time.Duration;
@@ -27,6 +30,7 @@ import org.apache.logging.log4j.core.config.ConfigurationSource;
 import org.apache.logging.log4j.core.config.xml.XmlConfiguration;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
 
@@ -95,6 +99,41 @@ class FollowedAppenderTest {
     follower.stop();
 
     assertLines();
+  }
+
+  @Test
+  void aNewEncoderInLogbackMasksTheNextRecord() throws Exception {
+    var context = new ch.qos.logback.classic.LoggerContext();
+    context.setMDCAdapter(new LogbackMDCAdapter());
+
+    var followed = new OutputStreamAppender<ILoggingEvent>();
+    followed.setContext(context);
+    followed.setName("own");
+    followed.setEncoder(encoder(context, "%m%n"));
+    followed.setOutputStream(OutputStream.nullOutputStream());
+    followed.start();
+    context.getLogger("ROOT").addAppender(followed);
+
+    var follower = new io.logdrive.logback.LogdriveAppender();
+    follower.setContext(context);
+    follower.setUrl(receiver.url());
+    new LogbackRouting(context).follow("own", follower);
+
+    context.getLogger("shop").info("order 7");
+    followed.setEncoder(encoder(context, "%replace(%m){'hunter2','****'}%n"));
+    context.getLogger("shop").info("password hunter2");
+    follower.client().flush(Duration.ofMinutes(1));
+    follower.stop();
+
+    assertEquals(List.of("order 7", "password ****"), receiver.texts());
+  }
+
+  private static PatternLayoutEncoder encoder(ch.qos.logback.classic.LoggerContext context, String pattern) {
+    PatternLayoutEncoder encoder = new PatternLayoutEncoder();
+    encoder.setContext(context);
+    encoder.setPattern(pattern);
+    encoder.start();
+    return encoder;
   }
 
   @ParameterizedTest
