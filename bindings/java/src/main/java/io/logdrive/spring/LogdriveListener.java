@@ -63,13 +63,15 @@ public final class LogdriveListener implements ApplicationListener<SpringApplica
 
   /** Catches the first records. It reports nothing, because an initializer may still add properties. */
   private void attachEarly(SpringApplication application, ConfigurableEnvironment environment) {
-    // Only the initializers show whether the context that has the appender is this one's parent.
-    if (isAuxiliary(environment) || Attachment.isWanted()) {
+    if (isAuxiliary(environment)) {
       return;
     }
 
     if (Settings.isTurnedOff(environment)) {
-      Attachment.request(application, null);
+      // Only the initializers show whether a context that has the appender is this one's parent.
+      if (!Attachment.isWanted()) {
+        Attachment.request(application, null);
+      }
       return;
     }
 
@@ -98,10 +100,10 @@ public final class LogdriveListener implements ApplicationListener<SpringApplica
     boolean isTurnedOff = Settings.isTurnedOff(context.getEnvironment());
     Settings inherited = Attachment.settingsOfHierarchy(context);
 
-    if (inherited != null && (isTurnedOff || settings != null && !settings.keeps(inherited))) {
+    if (inherited != null && isTurnedOff) {
       Attachment.warn(
-          "a Spring context cannot overrule its parent or a sibling, so this one's logdrive.* and logging.logdrive.* properties "
-              + "are ignored, and its records are sent with their settings; set the properties in the parent");
+          Settings.ENABLED + "=false is ignored in this Spring context, because its parent or a sibling delivers, and they share "
+              + "one appender; set it in that context");
       request(context, inherited);
     } else if (settings != null && attachOrExplain(application, settings)) {
       request(context, settings);

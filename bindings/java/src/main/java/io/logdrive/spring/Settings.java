@@ -3,7 +3,6 @@ package io.logdrive.spring;
 import io.logdrive.internal.AppenderCore;
 import io.logdrive.internal.Environment;
 import java.util.ArrayList;
-import java.util.Arrays;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Locale;
@@ -38,8 +37,6 @@ final class Settings {
   private static final String URL = "url";
   private static final String NAME = "name";
   private static final String HEADERS = "http.headers";
-  /** The options that decide which records are sent, and where a reader finds them. */
-  private static final List<String> SELECTING_OPTIONS = Arrays.asList("level", "topic", NAME);
   private static final int NAME_CHARS_MAX = 64;
   private static final ConfigurationPropertyName PREFIX = ConfigurationPropertyName.of("logdrive");
   private static final Pattern NAME_PARAMETER = Pattern.compile("[?&]name=");
@@ -166,14 +163,6 @@ final class Settings {
   /** Ignores the application's name, so that a child context does not rename the service. */
   boolean hasOptionsOf(Settings other) {
     return url.equals(other.url) && options.equals(other.options) && Objects.equals(followed, other.followed);
-  }
-
-  /** Returns whether these settings at most add to the others, as with {@code redact}, and deliver the same stream. */
-  boolean keeps(Settings other) {
-    boolean keepsOptions = options.entrySet().containsAll(other.options.entrySet());
-    boolean keepsFollowed = other.followed == null || other.followed.equals(followed);
-    boolean selectsAlike = SELECTING_OPTIONS.stream().allMatch(option -> Objects.equals(options.get(option), other.options.get(option)));
-    return url.equals(other.url) && keepsOptions && keepsFollowed && selectsAlike;
   }
 
   /** Returns the values by option. A value is null if a variable overrides it. */

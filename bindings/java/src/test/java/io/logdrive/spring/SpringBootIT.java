@@ -41,7 +41,7 @@ class SpringBootIT {
   private static final long PATIENCE_SECONDS = 5 * Program.PATIENCE_SECONDS;
   private static final Pattern ADDRESS = Pattern.compile("listening on ([\\d.:]+)\"");
   private static final String GAP_WARNING = "may be missing";
-  private static final String HIERARCHY_WARNING = "cannot overrule its parent or a sibling";
+  private static final String HIERARCHY_WARNING = "because its parent or a sibling delivers";
   private static final String RESUMED_WARNING = "delivery has resumed after the application changed its appenders";
   private static final String FOLLOW_CONSOLE = "--logging.logdrive.follow=CONSOLE";
   private static final String ROUTES = "--logging.config=classpath:routes-" + FRAMEWORK + ".xml";
@@ -413,25 +413,25 @@ class SpringBootIT {
   }
 
   @Test
-  void aChildDoesNotOverruleItsParent() throws Exception {
+  void aChildDoesNotTurnOffItsParent() throws Exception {
     runScenario("job.Hierarchy", "children");
 
     List<String> steps = steps();
     for (String step : List.of("step: starting", "step: open", "step: closed")) {
-      assertEquals(6, Collections.frequency(steps, step), step);
+      assertEquals(3, Collections.frequency(steps, step), step);
     }
-    assertEquals(4, warnings(HIERARCHY_WARNING), this::output);
+    assertEquals(1, warnings(HIERARCHY_WARNING), this::output);
     assertEquals(0, warnings("a process has one appender"), this::output);
     receiver.verified();
   }
 
   @ParameterizedTest
   @ValueSource(booleans = {false, true})
-  void aSiblingDoesNotOverruleAnEarlierOne(boolean hasBootstrapContext) throws Exception {
+  void aSiblingDoesNotTurnOffAnEarlierOne(boolean hasBootstrapContext) throws Exception {
     runScenario("job.Hierarchy", "siblings", "-Dspring.cloud.bootstrap.enabled=" + hasBootstrapContext);
 
     assertEquals(List.of("step: closed", "step: open"), steps());
-    assertEquals(2, warnings(HIERARCHY_WARNING), this::output);
+    assertEquals(1, warnings(HIERARCHY_WARNING), this::output);
   }
 
   @Test

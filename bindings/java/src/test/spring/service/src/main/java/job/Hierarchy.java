@@ -23,9 +23,7 @@ public class Hierarchy {
 
   private static void runChildren(String url) {
     ConfigurableApplicationContext parent = builder().run(url);
-    String[][] children = {
-      {OFF}, {"--logdrive.url=memory://"}, {url, "--logdrive.level=error"}, {url, "--logdrive.redact=card"}, {url}, {}
-    };
+    String[][] children = {{OFF}, {url}, {}};
 
     for (String[] arguments : children) {
       // Unlike the builder's parent(), this gives no sign of a parent until the initializers run.
@@ -42,7 +40,6 @@ public class Hierarchy {
     ConfigurableApplicationContext parent = builder().run();
     ConfigurableApplicationContext first = builder().parent(parent).run(url);
     builder().parent(parent).run(OFF);
-    builder().parent(parent).run("--logdrive.url=memory://");
     LOG.info("step: open");
 
     first.close();
