@@ -205,7 +205,7 @@ final class Attachment {
     try {
       Health health = root.health();
       if (health != null) {
-        handle(health, current);
+        handle(health);
       }
     } catch (RuntimeException failed) {
       interrupt(NOT_DELIVERED + failed.getMessage());
@@ -213,23 +213,20 @@ final class Attachment {
   }
 
   /** Unless it can attach again, it leaves the appender in place, so that the application can undo its change. */
-  private static void handle(Health health, Request current) {
+  private static void handle(Health health) {
     if (health == Health.FOLLOWED_STOPPED) {
       interrupt("nothing is delivered, because the followed appender `" + attached.followed + "` has stopped or could not start");
     } else if (health == Health.HIDDEN) {
       String appender = attached.followed == null ? "logdrive's appender" : "the followed appender `" + attached.followed + "`";
       interrupt("the application has detached " + appender + ", so nothing is delivered unless another appender passes events to it");
+    } else if (health == Health.BROKEN && attached.followed == null) {
+      // That may be meant to turn delivery off, or go with new appenders that mask what ours would send.
+      interrupt("nothing is delivered, because the application has detached or stopped logdrive's appender");
     } else if (health == Health.BROKEN && !replace(attached)) {
       interrupt("the appender of logdrive.url gets no events, and is not attached again because the application has its own");
     } else if (health == Health.BROKEN || isInterrupted) {
       warn("delivery has resumed after the application changed its appenders, and the records in between may be missing");
       isInterrupted = false;
-
-      // The application's new appenders may mask what ours sends.
-      Object owner = current.owner.get();
-      if (owner instanceof ApplicationContext) {
-        warnOfDifferences(((ApplicationContext) owner).getEnvironment(), current.settings);
-      }
     }
   }
 

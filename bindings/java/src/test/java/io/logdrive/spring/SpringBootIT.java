@@ -298,16 +298,22 @@ class SpringBootIT {
     receiver.verified();
   }
 
-  @Test
-  void ourAppenderIsAttachedAgainUnlessAWrapperMayHaveIt() throws Exception {
-    runScenario("job.Changes", "ours");
+  @ParameterizedTest
+  @ValueSource(strings = {"stopped", "detached"})
+  void ourAppenderStaysOffWithAWarning(String change) throws Exception {
+    runScenario("job.Changes", change);
 
-    Stream<String> delivered = Stream.of("detached", "hidden", "masked elsewhere", "stopped");
-    assertEquals(delivered.map(name -> "step: " + name + " 5500000000000004").toList(), steps(), this::output);
-    assertEquals(3, warnings(RESUMED_WARNING), this::output);
-    assertEquals(1, warnings("whose pattern has %replace"), this::output);
+    assertEquals(1, warnings("has detached or stopped logdrive's appender"), this::output);
+    assertEquals(0, warnings(RESUMED_WARNING), this::output);
+    assertEquals(List.of(), steps(), this::output);
+  }
+
+  @Test
+  void aWrapperMayPassEventsToOurAppender() throws Exception {
+    runScenario("job.Changes", "hidden");
+
+    assertEquals(List.of("step: hidden 5500000000000004"), steps(), this::output);
     assertEquals(1, warnings("unless another appender passes events to it"), this::output);
-    receiver.verified();
   }
 
   @Test

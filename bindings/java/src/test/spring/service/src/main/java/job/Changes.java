@@ -27,7 +27,9 @@ public class Changes {
 
     switch (SCENARIO) {
       case "followed" -> changeFollowed();
-      case "ours" -> changeOurs();
+      case "stopped" -> step(SCENARIO, () -> Appenders.stop(OURS));
+      case "detached" -> step(SCENARIO, () -> Appenders.detach(OURS));
+      case "hidden" -> step(SCENARIO, () -> Appenders.hide(OURS));
       case "slow" -> reloadAndStopSlowly();
       default -> {
         LOG.info("step: started");
@@ -50,19 +52,6 @@ public class Changes {
     step("detached", () -> Appenders.detach(Appenders.CONSOLE));
     step("replaced after the removal", Appenders::replaceConsole);
     step("hidden", () -> Appenders.hide(Appenders.CONSOLE));
-  }
-
-  private static void changeOurs() throws InterruptedException {
-    step("stopped", () -> Appenders.stop(OURS));
-    step("detached", () -> Appenders.detach(OURS));
-
-    // The second warning names the new console's masking.
-    Appenders.replaceConsole();
-    Appenders.stop(OURS);
-    awaitWarning();
-    step("masked elsewhere", () -> {});
-
-    step("hidden", () -> Appenders.hide(OURS));
   }
 
   private static void reloadAndStopSlowly() throws Exception {
