@@ -1,7 +1,8 @@
 //! What `verify` says of the times in which a sidecar was away.
 
 use std::collections::BTreeSet;
-use std::fs;
+use std::fs::{self, File};
+use std::io::Write;
 use std::os::unix::fs::PermissionsExt;
 
 use crate::Host;
@@ -62,6 +63,38 @@ fn a_killed_container_is_complete_if_its_successor_reads_all_input_again() {
         let (passes, line) = verdict(&host);
         assert_eq!(passes, is_complete, "{flag}: {line}");
     }
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn a_truncation_is_unknown_if_the_sidecar_has_missed_a_write() {
+    let mut host = Host::new();
+    let mut log = File::options().append(true).create(true).open(host.log("a.log")).unwrap();
+    log.write_all(b"first\n").unwrap();
+    host.start(&["--start=beginning", "--tail", &host.pattern()]);
+    host.record("first");
+
+    log.set_len(0).unwrap();
+    log.write_all(b"second\n").unwrap();
+    host.record("second");
+    host.stop();
+    let (passes, line) = verdict(&host);
+    assert!(passes, "{line}");
+
+    host.start(&["--tail", &host.pattern()]);
+    log.write_all(b"third\n").unwrap();
+    host.record("third");
+    host.signal("-STOP");
+    log.write_all(b"missed\n").unwrap();
+    log.set_len(0).unwrap();
+    log.write_all(b"fourth\n").unwrap();
+    host.signal("-CONT");
+    host.record("fourth");
+    host.stop();
+
+    let (passes, line) = verdict(&host);
+    let has_all = host.texts(4).iter().any(|text| text == "missed");
+    assert!(has_all || !passes, "{line}");
 }
 
 /// Has `rotate` put the line "missed" into `a.log.1` between two runs, and makes that unreadable.

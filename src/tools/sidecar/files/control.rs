@@ -193,7 +193,8 @@ impl Control {
     }
 
     /// Logs `notice` as a warning about `path`. A notice of lines that were or may have been missed
-    /// is counted and logged every time. Any other is logged only once, as by [`Control::warn`].
+    /// causes a pause, and is logged every time. Any other is logged only once, as by
+    /// [`Control::warn`].
     pub(super) fn notify(&self, path: &Path, notice: &Notice) {
         match (notice, notice.lost_bytes()) {
             (_, Some(bytes)) => self.update(|status| {
@@ -204,6 +205,7 @@ impl Control {
             (Notice::Unobserved { .. }, None) => {
                 self.update(|status| status.metrics.unobserved_changes += 1)
             }
+            (Notice::Truncated, None) => {}
             (_, None) => {
                 self.warn(path, &notice.to_string());
                 return;

@@ -11,12 +11,12 @@
 //! | step | modules |
 //! |---|---|
 //! | configure and observe | `config`, `rules`, `preview`, `control`, `notice`, `start` |
-//! | schedule | `tailer`, `queue`, `watch` |
+//! | schedule | `tailer`, `queue`, `watch`, `waker`, `slow_files` |
 //! | find files | `listing`, `globs`, `names`, `symlinks` |
 //! | identify them | `reconcile` (the decisions), `contents` (their I/O), `fingerprint` |
 //! | read them | `reader`, `handles`, `archive`, `parse`, `pods` |
 //! | remember them | `table`, `checkpoint`, `store`, `retire` |
-//! | vouch for them | `coverage`, `goals`, `unseen` |
+//! | vouch for them | `coverage`, `goals`, `unseen`, `truncation` |
 //!
 //! How users see rotations, losses and limits is in `docs/sidecar-reference.md`.
 
@@ -57,12 +57,16 @@ mod reader;
 mod reconcile;
 mod retire;
 mod rules;
+mod slow_files;
 mod start;
 mod store;
 mod symlinks;
 mod table;
 mod tailer;
+mod truncation;
 mod unseen;
+#[cfg(target_os = "linux")]
+mod waker;
 #[cfg_attr(not(target_os = "linux"), path = "watch_by_polling.rs")]
 mod watch;
 
@@ -289,6 +293,10 @@ impl RecordSource for Files {
 
     fn unread(&self) -> Option<Unread> {
         Some(self.control.unread())
+    }
+
+    fn may_sleep(&mut self) -> bool {
+        !self.tailer.as_mut().is_some_and(Tailer::take_urgency)
     }
 }
 

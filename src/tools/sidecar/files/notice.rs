@@ -29,8 +29,7 @@ pub(crate) enum Notice {
         offset: u64,
         cause: String,
     },
-    /// The file was truncated, and no complete copy was found. All bytes that were seen have been
-    /// read, but lines written just before the truncation may be lost.
+    /// The file was truncated, and the events do not show that all its lines had been seen.
     Truncated,
     Replaced,
     Compressed,
@@ -82,8 +81,8 @@ impl fmt::Display for Notice {
                 write!(f, "lost the lines after offset {offset}: the archive is damaged: {cause}")
             }
             Self::Truncated => f.write_str(
-                "truncated without a complete copy; lines written just before that may be lost; \
-                 rotate by renaming to avoid this",
+                "truncated; lines written just before that may be missing; to avoid this, rotate \
+                 by renaming, and redirect output with >> instead of >",
             ),
             Self::Replaced => f.write_str(
                 "replaced by a file that starts with the same content; resuming at the checkpoint",

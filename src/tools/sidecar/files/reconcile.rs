@@ -85,6 +85,9 @@ pub(crate) struct Outcome {
     pub(crate) copies: Vec<(Arc<Path>, Stamp)>,
     /// The unreadable files that seem to have been written and rotated between two scans.
     pub(crate) unread_rotations: BTreeSet<FileId>,
+    /// The generations that this scan was the first to miss in the file at their log's path, as
+    /// they were before, each with the location of that file.
+    pub(crate) overwritten: Vec<(Generation, Arc<Path>)>,
     pub(crate) notices: Vec<(Arc<Path>, Notice)>,
 }
 
@@ -230,10 +233,17 @@ impl<'a> Pass<'a> {
 
         match self.assign_if_same(&known, index) {
             Ok(true) => {}
-            Ok(false) => self.table.update(number, |known| {
-                known.is_truncated |= known.location.take().is_some();
-                known.saved.id = FileId::default();
-            }),
+            Ok(false) => {
+                self.table.update(number, |known| {
+                    known.is_truncated |= known.location.take().is_some();
+                    known.saved.id = FileId::default();
+                });
+
+                let was_live = known.saved.state == State::Active && replaces(file, &known);
+                if was_live && !known.is_truncated && !self.taken[index] {
+                    self.outcome.overwritten.push((known, file.path.clone()));
+                }
+            }
             Err(reason) => {
                 self.taken[index] = true;
                 self.table.update(number, |known| known.location = None);
@@ -530,11 +540,9 @@ impl<'a> Pass<'a> {
             return Ok(false);
         }
 
-        match saved.end.offset.saturating_sub(end.offset.max(known.cursor.offset)) {
-            0 => self.notify(&saved.path, Notice::Truncated),
-            bytes => {
-                self.notify(&saved.path, Notice::Lost { offset: saved.end.offset - bytes, bytes })
-            }
+        let bytes = saved.end.offset.saturating_sub(end.offset.max(known.cursor.offset));
+        if bytes > 0 {
+            self.notify(&saved.path, Notice::Lost { offset: saved.end.offset - bytes, bytes });
         }
 
         self.table.update(saved.number, |known| {
@@ -871,8 +879,9 @@ fn loss_notice(known: &Generation) -> Option<Notice> {
 
     let bytes = known.unread_bytes();
     if bytes == 0 {
+        // Only the events tell whether it had more lines; see the module `truncation`.
         if known.is_truncated {
-            return Some(Notice::Truncated);
+            return None;
         }
         // Every upgrade deletes the previous sidecar's log while no sidecar runs.
         if pod::is_of_logdrive(&known.saved.path) {

@@ -66,6 +66,11 @@ impl Generation {
         self.rule.is_some() && matches!(self.saved.state, State::Active | State::Drained)
     }
 
+    /// Returns whether this generation is followed, and is in the file that its log is written to.
+    pub(crate) fn is_live(&self) -> bool {
+        self.is_followed() && self.location.is_some() && !self.is_rotated
+    }
+
     pub(crate) fn unread_bytes(&self) -> u64 {
         self.saved.end.offset.saturating_sub(self.cursor.offset)
     }

@@ -27,15 +27,17 @@ use crate::tools::sidecar::files::queue::ReadQueue;
 use crate::tools::sidecar::files::reader::{ReadResult, Reader};
 use crate::tools::sidecar::files::reconcile::{TIME_SLACK, reconcile};
 use crate::tools::sidecar::files::rules::Rule;
+use crate::tools::sidecar::files::slow_files::SlowFiles;
 use crate::tools::sidecar::files::store::Store;
 use crate::tools::sidecar::files::table::{Generation, Table};
+use crate::tools::sidecar::files::truncation::Truncations;
 use crate::tools::sidecar::files::unseen::Fingerprinted;
-use crate::tools::sidecar::files::watch::Watcher;
+use crate::tools::sidecar::files::watch::{Events, Watcher};
 use crate::tools::sidecar::files::{Now, SECOND, listing, names, retire, rules, start, unseen};
 use crate::tools::sidecar::kubernetes::PodMetadata;
 use crate::tools::sidecar::pause::Pause;
 
-/// How often files that were written within `BUSY_TIME` are polled.
+/// How often files without a watch are polled, if they were written within `BUSY_TIME`.
 const BUSY_INTERVAL: Duration = Duration::from_millis(20);
 const BUSY_TIME: Duration = Duration::from_secs(2);
 /// How often files without write events are polled, and metrics are updated.
@@ -64,6 +66,10 @@ pub(crate) struct Tailer {
     rules: Vec<Arc<Rule>>,
     inspector: Inspector,
     watch: Watcher,
+    slow_files: SlowFiles,
+    truncations: Truncations,
+    /// Whether a write to a watched file has been queued since the last `drain`.
+    is_urgent: bool,
     queue: ReadQueue,
     scans: Scans,
     pods: FilePods,
@@ -141,6 +147,9 @@ impl Tailer {
             rules: Vec::new(),
             inspector: Inspector::default(),
             watch: Watcher::new(),
+            slow_files: SlowFiles::default(),
+            truncations: Truncations::default(),
+            is_urgent: false,
             queue: ReadQueue::default(),
             scans: Scans::default(),
             pods: FilePods::default(),
@@ -170,10 +179,9 @@ impl Tailer {
             self.goals = None;
         }
 
-        let changes = self.watch.take_events();
-        if changes.names || changes.overflowed {
-            self.scans.request(now);
-        }
+        // The longer this waits, the more writes follow the truncation and cannot be explained.
+        self.judge_truncations(now);
+        let changes = self.take_events(now);
         self.inspector.step(&self.reader.handles);
         let is_scan_due = self.scans.is_due(now.moment);
         if has_new_rules {
@@ -182,9 +190,7 @@ impl Tailer {
             self.scan(now);
         }
 
-        if !changes.written.is_empty() {
-            self.poll_where(now, |dir| changes.written.contains(dir));
-        }
+        self.poll_written(&changes, now);
         if now.moment.since(self.polled_at) >= BUSY_INTERVAL {
             self.polled_at = now.moment;
             for number in mem::take(&mut self.busy) {
@@ -195,6 +201,7 @@ impl Tailer {
             }
             self.queue.retry();
         }
+        self.judge_truncations(now);
 
         if is_scan_due || now.moment >= self.tick_at {
             self.tick(now);
@@ -203,6 +210,11 @@ impl Tailer {
             let is_finished = goals.check(&self.table);
             self.control.update(|status| status.is_finished = is_finished);
         }
+    }
+
+    /// Returns whether `drain` should follow without a sleep, before a truncation can intervene.
+    pub(crate) fn take_urgency(&mut self) -> bool {
+        mem::take(&mut self.is_urgent)
     }
 
     /// States a pause if this run leaves lines unread, or leaves a node that has not been drained.
@@ -228,6 +240,8 @@ impl Tailer {
 
     /// Reads until `sink` is full. Returns whether there is more to do right away.
     pub(crate) fn drain(&mut self, sink: &mut dyn Sink, now: Now) -> bool {
+        self.is_urgent = false;
+
         // Records whose checkpoint cannot be saved would be shipped again after a restart.
         if self.store_problem.is_some() {
             return false;
@@ -332,6 +346,10 @@ impl Tailer {
             self.tick_at = now.moment;
         }
 
+        if matches!(turn, ReadResult::More | ReadResult::End) {
+            self.on_end_seen(number);
+        }
+
         match turn {
             ReadResult::More => self.queue.push(number),
             ReadResult::End => {
@@ -347,6 +365,9 @@ impl Tailer {
             ReadResult::Deferred => self.queue.defer(number, now.moment),
             ReadResult::Damaged(notice) => self.control.notify(path, &notice),
             ReadResult::Changed => {
+                if known.is_live() && !known.is_truncated {
+                    self.truncations.add(known, path, &self.reader.handles, now.moment);
+                }
                 self.table.update(number, |known| known.is_truncated = true);
                 self.scans.request(now);
             }
@@ -393,6 +414,9 @@ impl Tailer {
         for (path, notice) in &outcome.notices {
             self.control.notify(path, notice);
         }
+        for (known, location) in &outcome.overwritten {
+            self.truncations.add(known, location, &self.reader.handles, now.moment);
+        }
 
         failures.extend(self.open_and_queue());
         self.pods.update(&self.table, &self.control.pods, now.moment);
@@ -408,6 +432,7 @@ impl Tailer {
         self.scans.requested_at = (outcome.is_pending || has_new_watch).then_some(now.moment);
         self.scans.last = Some(now.moment);
         self.scans.copies = outcome.copies;
+        self.watch_slow_files(now);
 
         // A listing that changed while it was read cannot confirm the order of generations or
         // account for rotations.
@@ -614,9 +639,64 @@ impl Tailer {
         self.store_problem.clone().or(unreadable).or_else(|| self.scans.problem.clone())
     }
 
-    fn poll_where(&mut self, now: Now, is_due: impl Fn(&Path) -> bool) {
-        for number in due_in(self.table.iter(), is_due) {
+    fn watch_slow_files(&mut self, now: Now) {
+        // A count starts once the file's end has been seen.
+        for number in self.watch.follow_files(&self.slow_files.choose(&self.table)) {
             self.poll(number, now);
+        }
+    }
+
+    fn take_events(&mut self, now: Now) -> Events {
+        let changes = self.watch.take_events();
+        if changes.names || changes.overflowed {
+            self.scans.request(now);
+        }
+
+        if !changes.writes.is_empty()
+            && let Some(fast) = self.slow_files.count(&changes.writes, &self.table, now.moment)
+        {
+            self.watch.silence(fast.saved.id);
+            self.busy.insert(fast.saved.number);
+        }
+        changes
+    }
+
+    fn poll_written(&mut self, changes: &Events, now: Now) {
+        for number in changes.writes.keys() {
+            self.poll(*number, now);
+            self.is_urgent |= !self.queue.is_empty();
+        }
+
+        if !changes.written.is_empty() {
+            for number in due_in(self.table.iter(), |dir| changes.written.contains(dir)) {
+                self.poll(number, now);
+            }
+        }
+    }
+
+    fn judge_truncations(&mut self, now: Now) {
+        if self.truncations.is_empty() {
+            return;
+        }
+
+        let changes = self.take_events(now);
+        for path in self.truncations.judge(&mut self.watch, now.moment) {
+            self.control.notify(&path, &Notice::Truncated);
+        }
+        self.poll_written(&changes, now);
+    }
+
+    /// Notes that the saved end of generation `number` includes all writes whose events were taken.
+    /// If a truncation destroys those, the scan finds them missing.
+    fn on_end_seen(&mut self, number: u32) {
+        let Some(known) = self.table.get(number) else { return };
+        let id = known.saved.id;
+
+        // A file that is still empty may have been written and truncated.
+        let may_hide_writes =
+            known.saved.head.length == 0 && self.watch.modifications(id).is_some();
+        if !may_hide_writes && !self.truncations.contains(id) {
+            self.watch.reset_modifications(id);
         }
     }
 
@@ -639,22 +719,35 @@ impl Tailer {
             self.queue.push(number);
         }
 
-        let is_recent =
-            Duration::from_nanos(now.wall.abs_diff(known.saved.stamp.modified)) < BUSY_TIME;
-        if known.is_followed() && (has_changed || is_recent) {
+        let age = Duration::from_nanos(now.wall.abs_diff(known.saved.stamp.modified));
+        let may_grow_unseen = age < BUSY_TIME && !self.watch.is_watching(known.saved.id);
+        if known.is_followed() && (has_changed || may_grow_unseen) {
             self.busy.insert(number);
+        }
+
+        // An empty file has no fingerprint, so no read or scan would notice its truncation.
+        let is_still_empty = known.saved.head.length == 0 && metadata.len() == 0;
+        if is_still_empty && self.watch.modifications(known.saved.id) > Some(0) {
+            self.truncations.add(known, location, &self.reader.handles, now.moment);
+        } else if !has_changed {
+            self.on_end_seen(number);
         }
     }
 
     fn tick(&mut self, now: Now) {
         self.tick_at = now.moment.after(TICK_INTERVAL);
 
+        if self.slow_files.review(&self.table, now.moment) {
+            self.watch_slow_files(now);
+        }
+
         // Only a rotated file can be outside the watched directories.
         let reports_all_writes = self.watch.reports_all_writes();
         let unsure = self.table.iter().filter(|known| !reports_all_writes || known.is_rotated);
         let unwatched = due_in(unsure, |dir| self.watch.needs_polling(dir));
-        let busy =
-            self.busy.iter().filter_map(|number| self.table.get(*number)?.location.as_deref());
+        let busy = self.busy.iter().filter_map(|number| self.table.get(*number));
+        let busy = busy.filter(|known| !self.watch.is_watching(known.saved.id));
+        let busy = busy.filter_map(|known| known.location.as_deref());
         self.watch.enable_writes_except(&busy.map(names::directory).collect());
         for number in unwatched {
             self.poll(number, now);

@@ -1,8 +1,11 @@
 //! Replaces `watch` on platforms without inotify. No directory is watched, so the tailer polls all
 //! of them, as it does on a network file system.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
+
+use crate::sys::fs::file_id::FileId;
+use crate::tools::sidecar::files::table::Generation;
 
 pub(crate) struct Watcher;
 
@@ -11,6 +14,7 @@ pub(crate) struct Watcher;
 pub(crate) struct Events {
     pub(crate) names: bool,
     pub(crate) written: BTreeSet<PathBuf>,
+    pub(crate) writes: BTreeMap<u32, u32>,
     pub(crate) overflowed: bool,
 }
 
@@ -22,6 +26,22 @@ impl Watcher {
     pub(crate) fn follow(&mut self, _wanted: &BTreeSet<PathBuf>) -> bool {
         false
     }
+
+    pub(crate) fn follow_files(&mut self, _wanted: &[&Generation]) -> Vec<u32> {
+        Vec::new()
+    }
+
+    pub(crate) fn silence(&mut self, _id: FileId) {}
+
+    pub(crate) fn is_watching(&self, _id: FileId) -> bool {
+        false
+    }
+
+    pub(crate) fn modifications(&self, _id: FileId) -> Option<u32> {
+        None
+    }
+
+    pub(crate) fn reset_modifications(&mut self, _id: FileId) {}
 
     pub(crate) fn reports_all_writes(&self) -> bool {
         false

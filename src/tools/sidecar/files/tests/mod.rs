@@ -12,6 +12,8 @@ mod model;
 mod pauses;
 mod pod_metadata;
 mod scenarios;
+#[cfg(target_os = "linux")]
+mod truncations;
 
 const MILLI: u64 = 1_000_000;
 
@@ -91,7 +93,9 @@ impl Rig {
 
     fn touch(&mut self, file: &File) {
         self.pass(1);
-        file.set_modified(SystemTime::UNIX_EPOCH + Duration::from_nanos(self.now.wall)).unwrap();
+        // Setting only the modification time would cause a write event.
+        let time = SystemTime::UNIX_EPOCH + Duration::from_nanos(self.now.wall);
+        file.set_times(fs::FileTimes::new().set_accessed(time).set_modified(time)).unwrap();
     }
 
     fn append(&mut self, name: &str, bytes: impl AsRef<[u8]>) {

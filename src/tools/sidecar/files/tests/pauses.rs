@@ -45,7 +45,7 @@ fn remove_pod(rig: &Rig, log: &str) {
     fs::remove_dir_all(rig.path(log).ancestors().nth(2).unwrap()).unwrap();
 }
 
-fn is_doubted(rig: &Rig, time: u64) -> bool {
+pub(super) fn is_doubted(rig: &Rig, time: u64) -> bool {
     let is_withdrawn = |id| rig.pauses.iter().any(|pause| pause.id == id && pause.is_withdrawn);
     rig.pauses.iter().any(|it| (it.from..=it.until).contains(&time) && !is_withdrawn(it.id))
 }

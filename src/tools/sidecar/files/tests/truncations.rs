@@ -1,0 +1,206 @@
+//! Which truncations are a pause, and which files are read at each write.
+
+use std::time::Instant;
+
+use super::pauses::is_doubted;
+use super::*;
+
+/// A running source that has shipped `text` from `app.log`.
+fn following(text: &str) -> Rig {
+    let mut rig = Rig::new("*.log", "");
+    rig.append("app.log", text);
+    rig.start();
+    rig.run(3);
+    rig
+}
+
+fn copy(rig: &mut Rig) {
+    rig.overwrite("app.log.1", fs::read(rig.path("app.log")).unwrap());
+}
+
+fn truncate(rig: &mut Rig) {
+    rig.overwrite("app.log", "");
+}
+
+/// Returns whether the source doubts the present, and checks that it warns only then.
+#[track_caller]
+fn is_reported(rig: &mut Rig) -> bool {
+    let time = rig.now.wall;
+    rig.run(12);
+    let is_reported = is_doubted(rig, time);
+    let warning = "app.log: truncated; lines written just before that may be missing";
+    let warnings = rig.warnings.matches(warning).count();
+    assert_eq!(warnings, usize::from(is_reported), "{}", rig.warnings);
+    is_reported
+}
+
+/// Writes more lines than the source takes events for.
+fn burst(rig: &mut Rig) {
+    for _ in 0..600 {
+        rig.append("app.log", "x".repeat(200) + "\n");
+    }
+    rig.round(1);
+}
+
+#[test]
+fn a_truncation_is_a_pause_only_if_a_write_was_unseen() {
+    for (first, has_copy) in [("first\n", true), ("first\n", false), ("", false)] {
+        for unseen in ["", "unseen\n"] {
+            for next in ["", "next\n", "a next line that is longer\n"] {
+                let mut rig = following(first);
+                if has_copy {
+                    copy(&mut rig);
+                }
+                rig.append("app.log", unseen);
+                truncate(&mut rig);
+                if first.is_empty() {
+                    rig.round(1);
+                }
+                rig.append("app.log", next);
+
+                let case = format!("{first:?} {has_copy} {unseen:?} {next:?}");
+                assert_eq!(is_reported(&mut rig), !unseen.is_empty(), "{case}");
+                assert!(rig.shipped.iter().eq([first, next].concat().lines()), "{case}");
+            }
+        }
+    }
+}
+
+#[test]
+fn a_line_between_the_copy_and_the_truncation_is_read_at_its_event() {
+    let mut rig = following(&"an earlier line\n".repeat(10));
+    copy(&mut rig);
+    rig.append("app.log", "late\n");
+    rig.round(0);
+    assert!(rig.tailer.as_mut().unwrap().take_urgency());
+    rig.round(0);
+    truncate(&mut rig);
+
+    assert!(!is_reported(&mut rig));
+    assert_eq!(rig.shipped[10..], ["late"]);
+}
+
+#[test]
+fn a_truncation_between_an_event_and_its_read_is_a_pause() {
+    for first in ["first\n", ""] {
+        let mut rig = following(first);
+        rig.append("app.log", "unseen\n");
+        rig.round(0);
+        truncate(&mut rig);
+        assert!(is_reported(&mut rig), "{first:?}");
+    }
+}
+
+#[test]
+fn writes_after_a_harmless_truncation_raise_no_doubt() {
+    let mut rig = following("first\n");
+    truncate(&mut rig);
+    (0..2).for_each(|_| rig.round(0));
+    (0..5).for_each(|_| rig.append("app.log", "banner\n"));
+    assert!(!is_reported(&mut rig));
+}
+
+#[test]
+fn a_truncation_that_a_scan_finds_is_judged_too() {
+    for unseen in ["", "unseen\n"] {
+        let mut rig = following("first\n");
+        copy(&mut rig);
+        rig.round(1);
+        rig.append("app.log", unseen);
+        truncate(&mut rig);
+        rig.round(30);
+        assert_eq!(is_reported(&mut rig), !unseen.is_empty());
+    }
+}
+
+#[test]
+fn writes_through_another_directory_are_not_counted() {
+    let mut rig = following("first\n");
+    fs::hard_link(rig.path("app.log"), rig.path("../elsewhere/app.log")).unwrap();
+    rig.append("app.log", "second\n");
+    rig.run(1);
+
+    let mut file = File::options().append(true).open(rig.path("../elsewhere/app.log")).unwrap();
+    file.write_all(b"unseen\n").unwrap();
+    file.set_len(0).unwrap();
+    assert!(is_reported(&mut rig));
+}
+
+#[test]
+fn a_fast_file_has_no_events_until_it_slows_down() {
+    for (seconds, is_counted) in [(0, false), (6, true)] {
+        let mut rig = following("first\n");
+        burst(&mut rig);
+        (0..4).for_each(|_| rig.round(25));
+        for _ in 0..seconds * 10 {
+            rig.append("app.log", "slow\n");
+            rig.round(100);
+        }
+
+        rig.append("app.log", "last\n");
+        rig.round(25);
+        assert_eq!(rig.tailer.as_mut().unwrap().take_urgency(), is_counted);
+        rig.round(25);
+        truncate(&mut rig);
+        assert_eq!(is_reported(&mut rig), !is_counted);
+    }
+}
+
+#[test]
+fn of_many_files_those_written_last_are_counted() {
+    for is_last in [false, true] {
+        let mut rig = Rig::new("*.log", "");
+        rig.files_max = 400;
+        rig.append("app.log", "first\n");
+        (0..256).for_each(|number| rig.append(&format!("service{number}x.log"), ""));
+        if is_last {
+            rig.append("app.log", "second\n");
+        }
+        rig.start();
+        rig.run(3);
+
+        truncate(&mut rig);
+        assert_eq!(is_reported(&mut rig), !is_last);
+    }
+}
+
+#[test]
+fn a_truncation_while_the_source_is_stopped_is_a_pause() {
+    let mut rig = Rig::new("*.log", "");
+    // The time at which a file was created cannot be virtual.
+    rig.now.wall = SystemTime::UNIX_EPOCH.elapsed().unwrap().as_nanos() as u64 + 60 * SECOND;
+    rig.append("app.log", "first\n");
+    rig.start();
+    rig.run(3);
+    rig.kill();
+
+    copy(&mut rig);
+    truncate(&mut rig);
+    rig.start();
+    assert!(is_reported(&mut rig));
+}
+
+#[test]
+fn a_newer_file_with_the_same_inode_is_no_truncation() {
+    // The virtual time is long before the file's creation.
+    let mut rig = following("first\n");
+    rig.kill();
+    copy(&mut rig);
+    truncate(&mut rig);
+    rig.start();
+
+    let has_creation_time = fs::metadata(rig.path("app.log")).unwrap().created().is_ok();
+    assert_eq!(is_reported(&mut rig), !has_creation_time);
+}
+
+#[test]
+fn a_write_wakes_the_thread_of_the_source() {
+    const TIMEOUT: Duration = Duration::from_secs(30);
+    let mut rig = following("first\n");
+    std::thread::park_timeout(Duration::ZERO);
+
+    let start = Instant::now();
+    rig.append("app.log", "second\n");
+    std::thread::park_timeout(TIMEOUT);
+    assert!(start.elapsed() < TIMEOUT);
+}

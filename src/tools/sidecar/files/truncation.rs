@@ -1,0 +1,131 @@
+//! Decides whether the truncation of a live file may have destroyed lines that were never seen.
+//!
+//! Neither the file nor its copy can tell, and an event does not say whether it was a write or the
+//! truncation. However, the watcher counts the modifications since the file's end was last seen.
+//! One of them is the truncation, and new content explains a second. If there are more, or if they
+//! were not counted, lines may be missing.
+
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::{Duration, UNIX_EPOCH};
+
+use crate::primitives::ids::Moment;
+use crate::sys::fs::file;
+use crate::sys::fs::file_id::FileId;
+use crate::tools::sidecar::files::handles::Handles;
+use crate::tools::sidecar::files::table::Generation;
+use crate::tools::sidecar::files::watch::Watcher;
+
+/// How long a truncated file is observed, unless it grows. A write is visible shortly before its
+/// event is queued, so the first count may be too low.
+const SETTLE_TIME: Duration = Duration::from_millis(20);
+
+/// The truncations that are being observed.
+#[derive(Default)]
+pub(super) struct Truncations(BTreeMap<FileId, Truncation>);
+
+struct Truncation {
+    path: Arc<Path>,
+    /// `None` if it cannot be opened.
+    file: Option<Arc<File>>,
+    found_at: Moment,
+    /// The file's size when its modifications were first counted.
+    first_size: Option<u64>,
+}
+
+enum Finding {
+    Harmless,
+    Harmful,
+    Undecided,
+}
+
+impl Truncations {
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    pub(super) fn contains(&self, id: FileId) -> bool {
+        self.0.contains_key(&id)
+    }
+
+    /// Notes that the file at `location`, which held `known`, was truncated or overwritten.
+    pub(super) fn add(
+        &mut self,
+        known: &Generation,
+        location: &Path,
+        handles: &Handles,
+        now: Moment,
+    ) {
+        let id = known.saved.id;
+        if known.saved.is_excluded || self.contains(id) {
+            return;
+        }
+
+        let file = handles.open(id, location).ok();
+        if let Some(file) = &file {
+            // A new file can reuse the inode of a deleted one, unless that is still open.
+            if handles.get(id).is_none() && is_created_after(file, known) {
+                return;
+            }
+            // The truncation's own event must be queued before the events are counted.
+            file::wait_for_truncation(file);
+        }
+
+        let path = known.saved.path.clone();
+        self.0.insert(id, Truncation { path, file, found_at: now, first_size: None });
+    }
+
+    /// Returns the paths of the logs that may have lost lines. `watch` must have taken its events
+    /// since the last call of [`Truncations::add`].
+    pub(super) fn judge(&mut self, watch: &mut Watcher, now: Moment) -> Vec<Arc<Path>> {
+        let mut harmful = Vec::new();
+        self.0.retain(|id, truncation| {
+            let metadata = truncation.file.as_ref().and_then(|file| file.metadata().ok());
+            let size = metadata.map(|metadata| metadata.len());
+            match truncation.examine(size, watch.modifications(*id), now) {
+                Finding::Undecided => return true,
+                Finding::Harmful => harmful.push(truncation.path.clone()),
+                Finding::Harmless => {}
+            }
+
+            // New content stays in the count until it has a fingerprint.
+            if size == Some(0) {
+                watch.reset_modifications(*id);
+            }
+            false
+        });
+        harmful
+    }
+}
+
+impl Truncation {
+    /// `size` must have been read after `modifications` were counted.
+    fn examine(&mut self, size: Option<u64>, modifications: Option<u32>, now: Moment) -> Finding {
+        let (Some(size), Some(modifications)) = (size, modifications) else {
+            return Finding::Harmful;
+        };
+
+        let first_size = *self.first_size.get_or_insert(size);
+        if size > first_size {
+            // Further events may belong to the new writes.
+            return Finding::Harmless;
+        }
+
+        let explained = 1 + u32::from(first_size > 0);
+        if !(1..=explained).contains(&modifications) {
+            Finding::Harmful
+        } else if now.since(self.found_at) < SETTLE_TIME {
+            Finding::Undecided
+        } else {
+            Finding::Harmless
+        }
+    }
+}
+
+fn is_created_after(file: &File, known: &Generation) -> bool {
+    let existed_at = Duration::from_nanos(known.saved.since.max(known.saved.stamp.modified));
+    let created = file.metadata().and_then(|metadata| metadata.created());
+    created.is_ok_and(|created| created > UNIX_EPOCH + existed_at)
+}
