@@ -103,6 +103,10 @@ pub mod segments {
     }
 }
 
+pub mod names {
+    pub use crate::primitives::names::is_refused;
+}
+
 pub mod outputs {
     pub mod kafka {
         pub use crate::outputs::kafka::wire;

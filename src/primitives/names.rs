@@ -60,7 +60,7 @@ pub(crate) fn is_reserved(name: &[u8]) -> bool {
 
 /// Returns whether an adapter may not pass an attribute with this name.
 #[inline]
-pub(crate) fn is_refused(name: &[u8]) -> bool {
+pub fn is_refused(name: &[u8]) -> bool {
     is_reserved(name) && !is_of_line(name)
 }
 

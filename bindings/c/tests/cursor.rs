@@ -140,6 +140,12 @@ fn macros_can_take_a_key() {
 }
 
 #[test]
+fn an_event_is_kept_whatever_its_attributes_are() {
+    let dir = tempfile::tempdir().unwrap();
+    support::succeed(&mut Command::new(support::compile("c/events.c", &[], dir.path())));
+}
+
+#[test]
 fn the_arguments_of_a_macro_may_point_into_temporaries() {
     let dir = tempfile::tempdir().unwrap();
     support::succeed(&mut Command::new(support::compile("cpp/temporaries.cpp", &[], dir.path())));
