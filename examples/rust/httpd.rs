@@ -25,8 +25,8 @@ fn main() -> Result<(), Box<dyn Error + Send + Sync>> {
     let client = Client::open(&url)?;
     let guard = facade::Guard::new(&client);
     // The INFO filter excludes the debug output of libraries.
-    let layer = facade::tracing::layer(&client);
-    tracing_subscriber::registry().with(LevelFilter::INFO).with(layer).init();
+    let layer = facade::tracing::Layer::new(&client).with_levels(LevelFilter::INFO);
+    tracing_subscriber::registry().with(layer).init();
 
     let server = Server::http(format!("127.0.0.1:{port}"))?;
     println!("listening on {}", server.server_addr());
