@@ -21,6 +21,7 @@ mod level_filters;
 mod loss_tests;
 mod metrics;
 mod option_file;
+mod orphans;
 mod plain_text;
 mod printer;
 mod processes;

@@ -10,12 +10,12 @@ use std::{fs, thread};
 use signal_hook::consts::SIGHUP;
 
 use super::arguments::Arguments;
-use super::orphans::OrphanRecovery;
 use super::running::Running;
 use super::setup::Setup;
-use super::{validation, view};
+use super::{events, validation, view};
 use crate::primitives::clock::Clock;
 use crate::tools::address::RETRY_INTERVAL;
+use crate::tools::cli::orphans::{self, OrphanRecovery, Outputs, Remainder};
 use crate::tools::cli::{Outcome, delivery, metrics};
 use crate::tools::service;
 
@@ -31,7 +31,7 @@ pub(super) fn run(setup: Setup, arguments: &Arguments) -> Result<Outcome, Box<dy
 
     let mut loaded = arguments.config.as_deref().and_then(modified);
     let mut running = Running::start(setup)?;
-    let mut orphans = OrphanRecovery::new();
+    let mut orphans = OrphanRecovery::new(service::warn);
     if let Some(address) = arguments.metrics {
         let view = running.view();
         metrics::serve_beside(address, move || view::page(&view.lock()))?;
@@ -45,7 +45,7 @@ pub(super) fn run(setup: Setup, arguments: &Arguments) -> Result<Outcome, Box<dy
     while !stop.load(Ordering::Relaxed) {
         thread::sleep(POLL_INTERVAL);
         running.poll();
-        orphans.poll(&running.clients());
+        orphans.poll(|| outputs(&running));
 
         let current = arguments.config.as_deref().and_then(modified);
         let has_changed = current.is_some() && current != loaded;
@@ -63,10 +63,40 @@ pub(super) fn run(setup: Setup, arguments: &Arguments) -> Result<Outcome, Box<dy
     }
 
     if arguments.drain_on_exit {
-        return Ok(orphans.drain(running));
+        return Ok(drain(orphans, running));
     }
     orphans.stop();
     Ok(running.stop(false))
+}
+
+/// Returns the pipelines' destinations, for the clients that deliver orphans.
+fn outputs(running: &Running) -> Outputs {
+    let mut configs = Vec::from_iter(running.clients().iter().filter_map(|it| it.config().ok()));
+    for config in &mut configs {
+        config.on_event(|event| events::log(event, None));
+    }
+    Outputs::of(configs)
+}
+
+/// Stops the pipelines for `--drain-on-exit`, delivers the orphans and logs what remains.
+fn drain(recovery: OrphanRecovery, running: Running) -> Outcome {
+    let outputs = outputs(&running);
+    let mut outcome = recovery.drain(&outputs, || running.stop(true));
+
+    // These do not fail the exit: on a host, they belong to unrelated programs that will restart.
+    for slot in outputs.of_other_destinations() {
+        service::warn(&orphans::describe_other_destination(&slot, "the sidecar"));
+    }
+
+    for remainder in outputs.undelivered().iter().map(Remainder::of) {
+        if remainder.has_records {
+            service::error(&remainder.message);
+            outcome = Outcome::Bad;
+        } else {
+            service::warn(&remainder.message);
+        }
+    }
+    outcome
 }
 
 /// Reloads the configuration, and logs the result unless it is the `previous` refusal.

@@ -7,7 +7,6 @@
 mod arguments;
 mod events;
 mod main_loop;
-mod orphans;
 mod pipeline;
 mod running;
 mod setup;

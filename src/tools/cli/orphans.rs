@@ -1,9 +1,9 @@
 //! Recovers the orphaned spools of other programs on this host.
 //!
-//! A spool is recovered if it has the same destination as a pipeline and no live process has its
-//! name. The sidecar starts a client under that name, which adopts the spool, and closes it when
-//! everything is delivered. With `--drain-on-exit`, no program will restart, so the exit waits for
-//! all such spools.
+//! A spool is recovered if it has the same destination as a client of the command and no live
+//! process has its name. The command starts a client under that name, which adopts the spool, and
+//! closes it when everything is delivered. After `sidecar --drain-on-exit` and `run`, no program
+//! will restart, so their exit waits for all such spools.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::error::Error;
@@ -18,18 +18,14 @@ use crate::primitives::plural::counted;
 use crate::storage::slots;
 use crate::storage::slots::{FoundSlot, Owner};
 use crate::sys::backport;
+use crate::tools::cli::finder;
+use crate::tools::inspect;
 use crate::{Client, Config, InstanceId};
-
-use crate::tools::cli::commands::sidecar::events;
-use crate::tools::cli::commands::sidecar::running::Running;
-use crate::tools::cli::commands::sidecar::setup::ClientSetup;
-use crate::tools::cli::{Outcome, finder};
-use crate::tools::{inspect, service};
 
 /// The interval between scans. An orphan is recovered only if the next scan still finds it, which
 /// gives its program time to restart.
 const INTERVAL: Duration = Duration::from_secs(5);
-/// The interval between scans at exit, with `--drain-on-exit`.
+/// The interval between scans at exit.
 const DRAIN_INTERVAL: Duration = Duration::from_millis(200);
 /// The maximum number of temporary clients that deliver orphaned spools at the same time.
 const CLIENTS_MAX: usize = 8;
@@ -50,10 +46,11 @@ pub(crate) struct OrphanRecovery {
     /// a second client would fail to adopt them too.
     tried: BTreeSet<InstanceId>,
     clients: BTreeMap<SpoolKey, Client>,
+    warn: fn(&str),
 }
 
 impl OrphanRecovery {
-    pub(crate) fn new() -> Self {
+    pub(crate) fn new(warn: fn(&str)) -> Self {
         let clock = Clock::start();
         Self {
             clock,
@@ -61,11 +58,12 @@ impl OrphanRecovery {
             orphaned: BTreeSet::new(),
             tried: BTreeSet::new(),
             clients: BTreeMap::new(),
+            warn,
         }
     }
 
     /// Closes finished clients and scans for orphans, at most once per [`INTERVAL`].
-    pub(crate) fn poll(&mut self, setups: &[&ClientSetup]) {
+    pub(crate) fn poll(&mut self, outputs: impl FnOnce() -> Outputs) {
         let now = self.clock.moment();
         if now.since(self.scanned_at) < INTERVAL {
             return;
@@ -73,7 +71,7 @@ impl OrphanRecovery {
         self.scanned_at = now;
         self.close_if(has_delivered);
 
-        let outputs = Outputs::of(setups);
+        let outputs = outputs();
         let mut orphaned = BTreeSet::new();
         for (output, slot) in outputs.orphans_of_others() {
             orphaned.insert(slot.instance);
@@ -94,15 +92,15 @@ impl OrphanRecovery {
         }
     }
 
-    /// Stops the pipelines for `--drain-on-exit`, and delivers all orphans within `close.deadline`.
-    pub(super) fn drain(mut self, running: Running) -> Outcome {
-        let outputs = Outputs::of(&running.clients());
+    /// Calls `stop`, which closes the command's own clients, and delivers all orphans within
+    /// `close.deadline`. Returns the result of `stop`.
+    pub(crate) fn drain<T>(mut self, outputs: &Outputs, stop: impl FnOnce() -> T) -> T {
         let until = self.clock.moment().after(outputs.close_deadline());
         self.tried.clear();
 
-        // The clients work while the pipelines stop, which can take all of the time.
+        // The clients work while the command's own stop, which can take all of the time.
         self.recover_now(outputs.orphans_of_others());
-        let mut outcome = running.stop(true);
+        let outcome = stop();
 
         loop {
             // Without a connection, a client may still have the ends of its runs to tell.
@@ -117,14 +115,8 @@ impl OrphanRecovery {
             }
             thread::sleep(DRAIN_INTERVAL);
         }
-        self.stop();
 
-        outputs.warn_of_other_destinations();
-        for (_, slot) in outputs.orphans() {
-            if report_undelivered(&slot) {
-                outcome = Outcome::Bad;
-            }
-        }
+        self.stop();
         outcome
     }
 
@@ -161,7 +153,7 @@ impl OrphanRecovery {
                 Attempt::Started
             }
             Err(error) => {
-                service::warn(&format!("cannot recover orphaned spools: {error}"));
+                (self.warn)(&format!("cannot recover orphaned spools: {error}"));
                 Attempt::Failed
             }
         }
@@ -176,7 +168,7 @@ enum Attempt {
     Failed,
 }
 
-/// The client of one pipeline, which is the template for temporary clients.
+/// A client of the command, which is the template for temporary clients.
 struct Output {
     config: Config,
     settings: Settings,
@@ -186,9 +178,8 @@ struct Output {
 }
 
 impl Output {
-    fn of(setup: &ClientSetup) -> Option<Self> {
-        // The setups were validated when they were read.
-        let config = setup.config().ok()?;
+    fn of(config: Config) -> Option<Self> {
+        // The command has validated its configuration.
         let settings = config.settings().ok()?;
         let rings = settings.ring.dir.clone().unwrap_or_else(slots::default_root);
         Some(Self { adopter: Adopter::from(&settings), config, settings, rings })
@@ -215,34 +206,54 @@ impl Output {
         if *place != self.rings {
             config.set("spool.dir", &place.to_string_lossy())?;
         }
-        config.on_event(|event| events::log(event, None));
         Ok(Client::start(&config)?)
     }
 }
 
-/// Selects the orphans that the sidecar is to deliver, and the output for each.
-struct Outputs(Vec<Output>);
+/// Selects the orphans that the command is to deliver, and the output for each.
+pub(crate) struct Outputs {
+    all: Vec<Output>,
+    /// The only `name` whose orphans count.
+    service: Option<String>,
+}
 
 impl Outputs {
-    fn of(setups: &[&ClientSetup]) -> Self {
-        Self(setups.iter().copied().filter_map(Output::of).collect())
+    /// Selects the orphans of every `name`. `configs` are those of the command's own clients.
+    pub(crate) fn of(configs: impl IntoIterator<Item = Config>) -> Self {
+        Self { all: configs.into_iter().filter_map(Output::of).collect(), service: None }
+    }
+
+    /// Selects only the orphans of this `name`.
+    pub(crate) fn restricted_to(self, name: &str) -> Self {
+        Self { service: Some(name.to_owned()), ..self }
+    }
+
+    /// Lists the selected orphans that still wait for delivery.
+    pub(crate) fn undelivered(&self) -> Vec<FoundSlot> {
+        self.orphans().into_iter().map(|(_, slot)| slot).collect()
+    }
+
+    fn unserved(&self, output: &Output) -> Vec<FoundSlot> {
+        let mut slots = output.unserved();
+        slots.retain(|slot| self.service.as_ref().is_none_or(|name| slot.service() == name));
+        slots
     }
 
     fn close_deadline(&self) -> Duration {
-        self.0.iter().map(|it| it.settings.client.close_deadline).max().unwrap_or_default()
+        self.all.iter().map(|it| it.settings.client.close_deadline).max().unwrap_or_default()
     }
 
-    /// Leaves out the orphans with a pipeline's name, which that adopts while it runs.
+    /// Leaves out the orphans with the name of an own client, which adopts them while it runs.
     fn orphans_of_others(&self) -> Vec<(&Output, FoundSlot)> {
         let mut orphans = self.orphans();
-        orphans.retain(|(_, slot)| self.0.iter().all(|it| it.settings.client.name != slot.name));
+        orphans.retain(|(_, slot)| self.all.iter().all(|it| it.settings.client.name != slot.name));
         orphans
     }
 
     fn orphans(&self) -> Vec<(&Output, FoundSlot)> {
         let mut orphans = BTreeMap::new();
-        for output in &self.0 {
-            for slot in output.unserved() {
+        for output in &self.all {
+            for slot in self.unserved(output) {
                 if output.takes(&slot) {
                     orphans.entry(slot.instance).or_insert((output, slot));
                 }
@@ -251,25 +262,13 @@ impl Outputs {
         orphans.into_values().collect()
     }
 
-    /// These do not fail the exit: on a host, they belong to unrelated programs that will restart.
-    fn warn_of_other_destinations(&self) {
+    /// Lists the orphans that have records for another destination.
+    pub(crate) fn of_other_destinations(&self) -> Vec<FoundSlot> {
         let mut seen = BTreeSet::new();
-        for slot in self.0.iter().flat_map(Output::unserved) {
-            if self.0.iter().any(|output| output.takes(&slot)) || !seen.insert(slot.instance) {
-                continue;
-            }
-
-            let records = finder::records_in(&slot);
-            if records > 0 {
-                service::warn(&format!(
-                    "leaving {} of {} for another destination in {}; run `logdrive drain`, or give \
-                     the sidecar that program's URL",
-                    counted(records, "record"),
-                    slot.name,
-                    finder::shown(&slot.spool_dir),
-                ));
-            }
-        }
+        let mut slots = Vec::from_iter(self.all.iter().flat_map(|output| self.unserved(output)));
+        slots.retain(|slot| !self.all.iter().any(|output| output.takes(slot)));
+        slots.retain(|slot| seen.insert(slot.instance) && finder::records_in(slot) > 0);
+        slots
     }
 }
 
@@ -283,29 +282,41 @@ fn is_cut_off(client: &Client) -> bool {
     !servers.is_empty() && servers.iter().all(|it| !it.is_connected && !it.last_failure.is_empty())
 }
 
-/// Logs what remains in `slot`, and returns whether that includes records. As in any close, an
-/// untold end is no failure: the verifier reports it.
-fn report_undelivered(slot: &FoundSlot) -> bool {
+/// Describes an orphan of [`Outputs::of_other_destinations`]. `command` is the caller.
+pub(crate) fn describe_other_destination(slot: &FoundSlot, command: &str) -> String {
+    let records = counted(finder::records_in(slot), "record");
     let name = &slot.name;
     let dir = finder::shown(&slot.spool_dir);
-    let fix = "check the destination or raise close.deadline";
+    format!(
+        "leaving {records} of {name} for another destination in {dir}; run `logdrive drain`, or \
+         give {command} that program's URL"
+    )
+}
 
-    let is_unreadable = slot.unreadable_arena_bytes.is_some()
-        || inspect::spool::read(&slot.spool_dir, slot.instance).is_err();
-    if is_unreadable {
-        service::error(&format!(
-            "cannot read the records of {name} in {dir}; see `logdrive spool`"
-        ));
-        return true;
+/// What remains of an orphan that could not be delivered.
+pub(crate) struct Remainder {
+    pub(crate) message: String,
+    /// Without records, only its end is untold, which the verifier reports.
+    pub(crate) has_records: bool,
+}
+
+impl Remainder {
+    pub(crate) fn of(slot: &FoundSlot) -> Self {
+        let name = &slot.name;
+        let dir = finder::shown(&slot.spool_dir);
+        let fix = "check the destination or raise close.deadline";
+
+        let is_unreadable = slot.unreadable_arena_bytes.is_some()
+            || inspect::spool::read(&slot.spool_dir, slot.instance).is_err();
+        if is_unreadable {
+            let message =
+                format!("cannot read the records of {name} in {dir}; see `logdrive spool`");
+            return Self { message, has_records: true };
+        }
+
+        let count = finder::records_in(slot);
+        let what = if count == 0 { "the final counts".to_owned() } else { counted(count, "record") };
+        let message = format!("cannot deliver {what} of {name} from {dir}; {fix}");
+        Self { message, has_records: count > 0 }
     }
-
-    let count = finder::records_in(slot);
-    if count == 0 {
-        service::warn(&format!("cannot deliver the final counts of {name} from {dir}; {fix}"));
-        return false;
-    }
-
-    let records = counted(count, "record");
-    service::error(&format!("cannot deliver {records} of {name} from {dir}; {fix}"));
-    true
 }
