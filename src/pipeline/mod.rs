@@ -311,8 +311,8 @@ impl Pipeline {
     ) -> Result<Self, StartError> {
         let StartOptions { mut others, descriptors, predecessor } = options;
         let settings = direct.settings.clone();
-        // Records from other sources were not logged by this process.
-        let pid = others.is_empty().then(std::process::id);
+        // Records from other sources or from pipes were not logged by this process.
+        let pid = (others.is_empty() && !settings.client.reads_pipes).then(std::process::id);
         let scan = Scan::default();
         let of_earlier_runs = survey::new_warnings(&settings, former_roots, &scan);
         let (mut prepared, arena, options) =

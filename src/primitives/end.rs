@@ -18,6 +18,7 @@
 //! |---|---|
 //! | `exact` | The close, once the rings are empty, or the recovery of those rings |
 //! | `cut` | Recovery that finds no end and no rings of this boot, or moves the rings |
+//! | `cut` | Recovery of a killed `logdrive run`, whose pipes may have held lines |
 //! | `damaged` | Whoever finds the rings corrupt or truncated |
 //! | `open` | A close, for a limited number of the other slots of its name that remain |
 //! | `open` | A `kafka://` client for itself, since its batches carry no name |

@@ -86,15 +86,17 @@ fn help(arguments: &[String]) -> Output {
     Command::new(env!("CARGO_BIN_EXE_logdrive")).args(arguments).arg("--help").output().unwrap()
 }
 
-/// Asserts that the `logdrive` command lines in `script` parse, and returns their number.
+/// Asserts that the `logdrive` command lines in `script` parse, and returns their number. The
+/// program after `--` is left out, since it would get the `--help` and run.
 fn check_commands(script: &str) -> usize {
     let script = script.replace("\\\n", " ");
     let commands: Vec<_> =
         script.lines().filter_map(|line| line.trim().strip_prefix("logdrive ")).collect();
     for command in &commands {
         let words = shlex::split(command).unwrap().into_iter();
-        let arguments: Vec<_> =
-            words.take_while(|word| !word.starts_with(['|', '<', '>', '&'])).collect();
+        let arguments: Vec<_> = words
+            .take_while(|word| word != "--" && !word.starts_with(['|', '<', '>', '&']))
+            .collect();
         let output = help(&arguments);
         assert!(output.status.success(), "{command}: {}", String::from_utf8_lossy(&output.stderr));
     }

@@ -27,6 +27,7 @@ mod receiver;
 mod relay;
 mod remote;
 mod retention;
+mod run;
 mod search;
 mod server_errors;
 mod spool_drain;

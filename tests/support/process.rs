@@ -57,17 +57,16 @@ impl Drop for Running {
     }
 }
 
-/// Runs `logdrive` on a pseudo-terminal and types `keys`. Returns its status and its output.
+/// Opens a pseudo-terminal, and returns its master and the terminal itself.
 #[cfg(target_os = "linux")]
-pub fn logdrive_on_terminal(arguments: &[&str], keys: &str) -> (std::process::ExitStatus, String) {
+pub fn open_terminal() -> (std::fs::File, std::fs::File) {
     use std::fs::File;
-    use std::io::{Read, Write};
     use std::os::fd::{AsRawFd, FromRawFd};
     use std::os::unix::fs::OpenOptionsExt;
 
     let mut options = File::options();
     options.read(true).write(true).custom_flags(libc::O_NOCTTY);
-    let mut master = options.open("/dev/ptmx").unwrap();
+    let master = options.open("/dev/ptmx").unwrap();
     let flags = libc::O_RDWR | libc::O_NOCTTY | libc::O_CLOEXEC;
     let size = libc::winsize { ws_row: 40, ws_col: 160, ws_xpixel: 0, ws_ypixel: 0 };
     // SAFETY: `master` is open, `size` outlives the call, and nothing else owns the new descriptor.
@@ -78,6 +77,15 @@ pub fn logdrive_on_terminal(arguments: &[&str], keys: &str) -> (std::process::Ex
         assert!(descriptor >= 0);
         File::from_raw_fd(descriptor)
     };
+    (master, terminal)
+}
+
+/// Runs `logdrive` on a pseudo-terminal and types `keys`. Returns its status and its output.
+#[cfg(target_os = "linux")]
+pub fn logdrive_on_terminal(arguments: &[&str], keys: &str) -> (std::process::ExitStatus, String) {
+    use std::io::{Read, Write};
+
+    let (mut master, terminal) = open_terminal();
     let mut child = Command::new(env!("CARGO_BIN_EXE_logdrive"))
         .args(arguments)
         .env("TERM", "xterm")

@@ -13,6 +13,7 @@
 //! | `persistent` | The slot is in `state.dir`, so it needs no backlog marker. |
 //! | `heir OWNER` | The process has left its records to this ancestor, whose exit waits for them. |
 //! | `rereads` | The next run reads again all input that has not reached the spool. |
+//! | `pipes` | The input comes through pipes, whose content dies with the process. |
 //! | `pending START END` | Covers the spooled records neither delivered nor reported as lost. |
 //! | `settings QUERY` | How the writer encoded its records. |
 //! | `program CHECKSUM NAME` | The program of a client without a `name`. |
@@ -46,6 +47,7 @@ const OPEN_RINGS: &str = "rings";
 const PERSISTENT: &str = "persistent";
 const HEIR_PREFIX: &str = "heir ";
 const REREADS: &str = "rereads";
+const PIPES: &str = "pipes";
 const PENDING_PREFIX: &str = "pending ";
 const SETTINGS_PREFIX: &str = "settings ";
 const PROGRAM_PREFIX: &str = "program ";
@@ -76,6 +78,8 @@ pub(crate) struct Notes {
     pub(super) heir: Option<String>,
     /// Whether the next run reads again all input that has not reached the spool.
     pub(super) rereads_input: bool,
+    /// Whether the input comes through pipes, whose content dies with the process.
+    pub(super) reads_pipes: bool,
     /// Covers the spooled records that were neither delivered nor reported as lost.
     pub(super) pending: Range<u64>,
     /// The settings with which that process encoded its records (see `config::writer_settings`).
@@ -129,6 +133,7 @@ impl Notes {
             is_persistent: has(PERSISTENT),
             heir: values(HEIR_PREFIX).next().map(str::to_owned),
             rereads_input: has(REREADS),
+            reads_pipes: has(PIPES),
             pending: values(PENDING_PREFIX).find_map(parse_range).unwrap_or(0..0),
             program: values(PROGRAM_PREFIX).find_map(Program::parse),
             beside: values(BESIDE_PREFIX).filter_map(Destination::parse).collect(),
@@ -216,6 +221,9 @@ impl fmt::Display for Notes {
         if self.rereads_input {
             writeln!(f, "{REREADS}")?;
         }
+        if self.reads_pipes {
+            writeln!(f, "{PIPES}")?;
+        }
         if self.pending.end > 0 {
             writeln!(f, "{PENDING_PREFIX}{} {}", self.pending.start, self.pending.end)?;
         }
@@ -250,8 +258,8 @@ mod tests {
 
     #[test]
     fn golden_lines_are_read_and_written() {
-        let lines = "adopted\nerased\ndiscarded\nrings\nrereads\npending 4 9\nsettings format=text\n\
-            program 0123abcd shop.py\nurl kafka://a:1/t\n\
+        let lines = "adopted\nerased\ndiscarded\nrings\nrereads\npipes\npending 4 9\n\
+            settings format=text\nprogram 0123abcd shop.py\nurl kafka://a:1/t\n\
             beside receivers://srv=file:///a.log\nbeside kafka://b:1\n";
         assert_eq!(read("1 2 3 4", &format!("later\n{lines}url torn")).to_string(), lines);
     }

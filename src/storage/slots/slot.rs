@@ -99,6 +99,11 @@ impl Slot {
         self.notes.rereads_input
     }
 
+    /// Returns whether the input comes through pipes, whose content dies with the process.
+    pub(crate) fn reads_pipes(&self) -> bool {
+        self.notes.reads_pipes
+    }
+
     /// Returns the `name` of the client whose slot this is.
     pub(crate) fn client_name(&self) -> String {
         let name = self.application_dir().file_name().and_then(|it| it.to_str()).unwrap_or("");

@@ -83,6 +83,7 @@ impl SlotDirs {
         slot_dirs.notes.is_persistent =
             settings.has_rings_in_state_dir() && spool_dir == Some(&slot_dirs.ring);
         slot_dirs.notes.rereads_input = settings.client.rereads_input;
+        slot_dirs.notes.reads_pipes = settings.client.reads_pipes;
         slot_dirs.of_destination(settings)
     }
 

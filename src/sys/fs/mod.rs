@@ -12,6 +12,8 @@ pub(crate) mod file;
 pub(crate) mod file_id;
 pub(crate) mod file_lock;
 pub(crate) mod lock;
+#[cfg(feature = "cli")]
+pub(crate) mod pipe;
 pub(crate) mod reopen;
 pub(crate) mod shared_file;
 pub(crate) mod standard_stream;

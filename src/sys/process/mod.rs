@@ -6,6 +6,8 @@
 //! its locks. A token never proves that a process is dead.
 
 pub(crate) mod cgroup;
+#[cfg(feature = "cli")]
+pub(crate) mod child;
 pub(crate) mod cpu;
 pub(crate) mod exit;
 pub(crate) mod fork;

@@ -10,7 +10,7 @@ use std::mem::MaybeUninit;
 use crate::sys::os;
 
 /// The highest signal number on any supported system.
-const SIGNAL_MAX: libc::c_int = 64;
+pub(in crate::sys) const SIGNAL_MAX: libc::c_int = 64;
 
 /// Restores the calling thread's mask when dropped.
 #[must_use = "the mask is restored when this is dropped"]
@@ -177,7 +177,12 @@ pub(in crate::sys) fn action_of(signal: libc::c_int) -> Option<libc::sigaction> 
     Some(unsafe { action.assume_init() })
 }
 
-fn current_mask() -> libc::sigset_t {
+#[cfg(feature = "cli")]
+pub(in crate::sys) fn is_ignored(signal: libc::c_int) -> bool {
+    action_of(signal).is_some_and(|action| action.sa_sigaction == libc::SIG_IGN)
+}
+
+pub(in crate::sys) fn current_mask() -> libc::sigset_t {
     let mut mask = MaybeUninit::<libc::sigset_t>::zeroed();
     // SAFETY: without a new set the call only reads the mask, and all zeros is a valid set.
     unsafe {

@@ -4,6 +4,7 @@
 //! It may use every other folder, but no ring or spool directly.
 //!
 //! Exit codes: 0 on success, 1 when the command ran and found a problem, 2 when it could not run.
+//! `run` ends as its program does.
 
 mod commands;
 mod control;
@@ -46,7 +47,7 @@ use clap::{CommandFactory as _, Parser, Subcommand};
 
 use crate::tools::stdio;
 use commands::{
-    cat, doctor, drain, exporter, level, manual, receive, ship, sidecar, spool, top, verify,
+    cat, doctor, drain, exporter, level, manual, receive, run, ship, sidecar, spool, top, verify,
 };
 
 /// Crash-safe log shipping to Kafka, Elasticsearch, OTLP, syslog, HTTP and logdrive receivers.
@@ -64,6 +65,7 @@ struct Arguments {
 #[derive(Subcommand)]
 enum Command {
     Receive(receive::Arguments),
+    Run(run::Arguments),
     Ship(ship::Arguments),
     Sidecar(sidecar::Arguments),
     Top(top::Arguments),
@@ -102,11 +104,15 @@ pub fn main() -> ExitCode {
     // On a usage error clap prints it with a hint and exits with 2.
     let parsed = Arguments::try_parse_from(&arguments).unwrap_or_else(|mut error| {
         option_file::hide_value(&mut error, &given, &arguments);
+        if error.use_stderr() && arguments.get(1).is_some_and(|command| command == "run") {
+            run::exit_for_usage(&error);
+        }
         usage::with_tip(error, &arguments).exit()
     });
 
     let outcome = match parsed.command {
         Command::Receive(arguments) => receive::run(arguments),
+        Command::Run(arguments) => run::run(&arguments),
         Command::Ship(arguments) => ship::run(&arguments),
         Command::Sidecar(arguments) => sidecar::run(&arguments),
         Command::Top(arguments) => top::run(&arguments),

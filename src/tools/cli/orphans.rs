@@ -315,7 +315,8 @@ impl Remainder {
         }
 
         let count = finder::records_in(slot);
-        let what = if count == 0 { "the final counts".to_owned() } else { counted(count, "record") };
+        let what =
+            if count == 0 { "the final counts".to_owned() } else { counted(count, "record") };
         let message = format!("cannot deliver {what} of {name} from {dir}; {fix}");
         Self { message, has_records: count > 0 }
     }

@@ -99,12 +99,7 @@ impl Target {
             let text = absolute.to_str();
             config.set("spool.dir", text.ok_or("the spool's path must be UTF-8")?)?;
         }
-        for pair in &self.set {
-            let (name, value) = pair
-                .split_once('=')
-                .ok_or_else(|| format!("--set {}: expected NAME=VALUE", quote_pair(pair)))?;
-            config.set(name, value)?;
-        }
+        set_all(&mut config, &self.set)?;
 
         if let Some(dir) = (defaults.spool_dir)() {
             config.set_default_spool_dir(&dir)?;
@@ -119,6 +114,17 @@ impl Target {
         prepare(&mut config)?;
         Ok(config)
     }
+}
+
+/// Applies the values of `--set`.
+pub(crate) fn set_all(config: &mut Config, pairs: &[String]) -> Result<(), Box<dyn Error>> {
+    for pair in pairs {
+        let (name, value) = pair
+            .split_once('=')
+            .ok_or_else(|| format!("--set {}: expected NAME=VALUE", quote_pair(pair)))?;
+        config.set(name, value)?;
+    }
+    Ok(())
 }
 
 /// Adapts `config` for use by a subcommand with [`Config::for_command`], and logs its warnings.

@@ -49,6 +49,10 @@ pub(super) fn of_rings(slot: &Slot, arena: &Arena, destination: usize) -> End {
         // Nothing shows whether the last pages have reached the disk.
         end.kind = EndKind::Cut;
     }
+    if slot.reads_pipes() {
+        // Lines may have been on their way to the rings.
+        end.kind = EndKind::Cut;
+    }
     end
 }
 

@@ -8,6 +8,7 @@ pub(crate) mod exporter;
 pub(crate) mod level;
 pub(crate) mod manual;
 pub(crate) mod receive;
+pub(crate) mod run;
 pub(crate) mod ship;
 pub(crate) mod sidecar;
 pub(crate) mod sites;

@@ -21,6 +21,7 @@ use crate::tools::sidecar::settings::Attributes;
 const FLUSH_TIMEOUT: &str = "2s";
 const FLUSH_TIMEOUT_MAX: Duration = Duration::from_secs(3600);
 const HEADING: &str = "Files (see docs/sidecar.md)";
+const PIPE_HEADING: &str = "Parsing (see docs/sidecar.md)";
 
 // The flags that describe one `[[tail]]` section. clap would show a doc comment as help.
 #[derive(Clone, Debug, clap::Args)]
@@ -83,6 +84,49 @@ impl TailFlags {
             encoding: flags.encoding,
             ..Tail::default()
         })
+    }
+}
+
+// The same parsing flags for a program's output, with other defaults.
+#[derive(Clone, Debug, clap::Args)]
+pub(crate) struct PipeFlags {
+    /// Multiline mode: lines, traces to join stack traces, or a regex or glob for the
+    /// first line of a record, as in '^\d{4}-'
+    #[arg(long, value_name = "MODE", default_value = "traces", help_heading = PIPE_HEADING)]
+    records: String,
+    /// Ship a multiline record after this long without a further line
+    #[arg(long, value_name = "DURATION", default_value = "1s", help_heading = PIPE_HEADING)]
+    flush_timeout: String,
+    /// How to parse each record
+    #[arg(long, value_name = "FORMAT", default_value = "json", help_heading = PIPE_HEADING)]
+    parse: Parse,
+    /// Use each record's own timestamp: auto, none, or a strftime format [default: that of a JSON
+    /// line]
+    #[arg(long, value_name = "FORMAT", help_heading = PIPE_HEADING)]
+    timestamp: Option<String>,
+    /// Time zone of timestamps without a zone: local, utc, a name such as Europe/Paris, or an
+    /// offset such as +02:00 [default: local]
+    #[arg(long, value_name = "ZONE", allow_hyphen_values = true, help_heading = PIPE_HEADING)]
+    timezone: Option<String>,
+    /// Character encoding of the output, such as latin1, gbk or utf-16le [default: utf-8]
+    #[arg(long, value_name = "NAME", help_heading = PIPE_HEADING)]
+    encoding: Option<String>,
+}
+
+impl PipeFlags {
+    /// Compiles the flags. An error names the invalid value and what is allowed.
+    pub(crate) fn format(&self) -> Result<Format, Box<dyn Error>> {
+        let flags = self.clone();
+        let section = Tail {
+            records: Some(flags.records),
+            flush_timeout: Some(flags.flush_timeout),
+            parse: Some(flags.parse),
+            timestamp: flags.timestamp,
+            timezone: flags.timezone,
+            encoding: flags.encoding,
+            ..Tail::default()
+        };
+        section.format(None)
     }
 }
 
@@ -285,6 +329,7 @@ impl Tail {
             sends_types: client.is_none_or(|client| AdapterApi::of(client).options().sends_types),
             message_field: self.message_field.clone(),
             level_field: self.level_field.clone(),
+            pipe: None,
         })
     }
 }

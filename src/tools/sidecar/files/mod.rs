@@ -18,6 +18,8 @@
 //! | remember them | `table`, `checkpoint`, `store`, `retire` |
 //! | vouch for them | `coverage`, `goals`, `unseen`, `truncation` |
 //!
+//! `pipe` applies the same parser to the output of a program, for `logdrive run`.
+//!
 //! How users see rotations, losses and limits is in `docs/sidecar-reference.md`.
 
 use std::io;
@@ -50,6 +52,7 @@ mod listing;
 mod names;
 mod notice;
 pub(crate) mod parse;
+pub(crate) mod pipe;
 mod pods;
 pub(crate) mod preview;
 mod queue;
@@ -92,7 +95,7 @@ pub(crate) struct Now {
 }
 
 impl Now {
-    fn of(clock: Clock) -> Self {
+    pub(crate) fn of(clock: Clock) -> Self {
         Self { moment: clock.moment(), wall: clock.wall_nanos() }
     }
 }

@@ -18,7 +18,7 @@ const WHY_UNKNOWN: &str = "The process is still running, or was killed or could 
 const WHY_SILENT: &str = "The process hangs, cannot deliver, or was killed and nobody has \
     recovered it. An idle one also falls silent with an old logdrive, or if its clock is behind.";
 const WHY_RINGS_LOST: &str = "Its rings were lost or damaged, as in a reboot or with a container, \
-    and with them any last records.";
+    and with them any last records. The same is said if its `logdrive run` was killed.";
 const IF_GONE: &str =
     "If the host or its spool is gone, the run is listed until --forget-silent has passed.";
 const PREVENTION: &str =

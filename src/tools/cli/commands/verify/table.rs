@@ -229,6 +229,7 @@ fn write_details(out: &mut String, of: &InstanceAccount, profile: &Profile) -> f
     }
     if profile.is_silent() && profile.ending == Ending::RingsLost {
         writeln!(out, "  its rings were lost, as in a reboot, with any records that they held")?;
+        writeln!(out, "  (or its `logdrive run` was killed, with any lines in its pipes)")?;
     }
     Ok(())
 }

@@ -37,7 +37,6 @@ pub(crate) struct Counts {
 }
 
 /// The text of a record, with what its container runtime added.
-#[derive(Default)]
 pub(crate) struct Raw<'a> {
     pub(crate) text: &'a [u8],
     /// The record from the start of `text` to as far as it has been read. It is longer than `text`

@@ -61,6 +61,9 @@ pub(crate) struct Format {
     pub(crate) sends_types: bool,
     pub(crate) message_field: Option<String>,
     pub(crate) level_field: Option<String>,
+    /// The attribute `stream` of a program's output that comes through a pipe. Such input has no
+    /// path, and is never a container log.
+    pub(crate) pipe: Option<&'static str>,
 }
 
 /// What follows the bytes of an [`Input`].
@@ -208,15 +211,17 @@ impl Parser {
             charset.decode(input.bytes, input.boundary == Boundary::Final, &mut self.decoded);
 
         let is_expected = || pod::is_container_path(input.path);
-        let is_container = self.joiner.recognizes(text, is_expected)
-            || (self.joiner.recognizes(input.prefix, is_expected) && text.contains(&b'\n'));
+        let is_file = format.pipe.is_none();
+        let is_container = is_file
+            && (self.joiner.recognizes(text, is_expected)
+                || (self.joiner.recognizes(input.prefix, is_expected) && text.contains(&b'\n')));
         let links = if is_container { Some((input.links)()) } else { None };
 
         let path = input.path.to_string_lossy();
         let fixed = format.attributes.iter().map(|(name, value)| (name.as_str(), value.as_slice()));
         let emitter = Emitter {
             format,
-            common: std::iter::once(("file", path.as_bytes())).chain(fixed).collect(),
+            common: is_file.then_some(("file", path.as_bytes())).into_iter().chain(fixed).collect(),
             is_excluded: input.pod.is_some_and(|pod| pod.is_excluded),
             bytes_max: self.record_bytes_max,
             now: now.wall,
@@ -231,7 +236,7 @@ impl Parser {
         progress.may_continue = false;
         let splitter = Splitter { records: &format.records, bytes_max: self.record_bytes_max };
         let mut pass = Pass { input, text, charset, splitter, emitter, progress, now: now.moment };
-        let can_wait = !matches!(input.boundary, Boundary::Final | Boundary::BufferFull);
+        let can_wait = is_file && !matches!(input.boundary, Boundary::Final | Boundary::BufferFull);
         let consumed = match &links {
             Some(links) => pass.container(&mut self.joiner, links),
             None if can_wait && containers::is_unfinished(text) => 0,
@@ -282,8 +287,12 @@ impl<'a> Pass<'a> {
 
     fn split(&mut self, text: &[u8], flush: bool) -> usize {
         let OpenRecord { parts, continuation, meta, .. } = &mut self.progress.streams[0];
+        // The reader of a pipe knows the stream and the time, as a container runtime does.
+        let stream = self.emitter.format.pipe;
+        let time = stream.map(|_| self.emitter.now);
+
         self.splitter.split(text, flush, parts, continuation, |text, whole, part| {
-            self.emitter.emit(Raw { text, whole, part, ..Raw::default() }, meta);
+            self.emitter.emit(Raw { text, whole, part, time, stream, labels: None }, meta);
             !self.emitter.sink.is_full()
         })
     }

@@ -1,0 +1,237 @@
+//! Copies one of the program's pipes to the console and to the queue.
+//!
+//! Invariant: bytes enter the queue before they are written, and under the lock of [`Source`]. The
+//! main thread can therefore take the rest of a pipe, in order, while the console blocks.
+
+use std::fs::{self, File, Permissions};
+use std::io::{self, PipeReader, PipeWriter, Read, Write};
+use std::os::fd::{AsRawFd, OwnedFd, RawFd};
+use std::os::unix::fs::{FileTypeExt, MetadataExt, PermissionsExt};
+use std::process::{Command, Stdio};
+use std::sync::Arc;
+use std::time::Duration;
+
+use libc::{POLLHUP, POLLIN, POLLOUT, STDERR_FILENO, STDOUT_FILENO};
+
+use super::events::{Event, Events};
+use super::queue::Queue;
+use super::warn;
+use crate::sys::fs::file_id::FileId;
+use crate::sys::fs::pipe;
+use crate::sys::fs::stream::{self, at_start};
+use crate::sys::sync::mutex::Mutex;
+use crate::sys::thread;
+
+/// The default capacity of a pipe.
+const READ_BYTES: usize = 64 << 10;
+
+/// Gives `command` a pipe for each standard stream that is open, and starts their copiers.
+pub(super) fn start_all(
+    command: &mut Command,
+    queue: &Arc<Queue>,
+    events: &Events,
+) -> io::Result<Vec<Copier>> {
+    let mut copiers = Vec::new();
+    let mut add = |stream, console| {
+        let (copier, writer) = Copier::start(stream, console, copiers.len(), queue, events)?;
+        copiers.push(copier);
+        io::Result::Ok(writer)
+    };
+
+    if have_one_place() {
+        // Only a single pipe keeps the order.
+        let writer = add("combined", STDOUT_FILENO)?;
+        command.stdout(writer.try_clone()?).stderr(writer);
+        return Ok(copiers);
+    }
+
+    if !at_start::was_closed(STDOUT_FILENO) {
+        command.stdout(add("stdout", STDOUT_FILENO)?);
+    }
+    if !at_start::was_closed(STDERR_FILENO) {
+        command.stderr(add("stderr", STDERR_FILENO)?);
+    }
+    Ok(copiers)
+}
+
+/// Returns whether standard output and error go to one place in which their order shows.
+fn have_one_place() -> bool {
+    let id = |number| stream::borrow(number).metadata().ok().as_ref().map(FileId::of);
+    let null = fs::metadata("/dev/null").ok().as_ref().map(FileId::of);
+    id(STDOUT_FILENO) == id(STDERR_FILENO) && id(STDOUT_FILENO) != null
+}
+
+/// The main thread's handle to a copier.
+pub(super) struct Copier {
+    stream: &'static str,
+    source: Arc<Mutex<Source>>,
+    /// Closing this wakes the thread.
+    waker: Option<PipeWriter>,
+}
+
+impl Copier {
+    /// Also returns the program's end of the pipe.
+    fn start(
+        stream: &'static str,
+        console: RawFd,
+        index: usize,
+        queue: &Arc<Queue>,
+        events: &Events,
+    ) -> io::Result<(Self, File)> {
+        let (reader, writer) = io::pipe()?;
+        let writer = File::from(OwnedFd::from(writer));
+        // A program that changes its user must still be able to open `/dev/stdout`.
+        let _unsupported = writer.set_permissions(Permissions::from_mode(0o622));
+
+        let reader = Arc::new(reader);
+        let source =
+            Source { pipe: Some(reader.clone()), index, queue: queue.clone(), rest: vec![] };
+        let source = Arc::new(Mutex::new(source));
+        let (wake_up, waker) = io::pipe()?;
+
+        let console = Console::new(console, &writer)?;
+        let shared = source.clone();
+        let ended = events.on_drop(Event::CopierEnded);
+        thread::start("logdrive-copy", move || {
+            let _ended = ended;
+            copy(reader, &shared, &wake_up, console);
+        })?;
+        Ok((Self { stream, source, waker: Some(waker) }, writer))
+    }
+
+    /// Returns the value of the attribute `stream`.
+    pub(super) fn stream(&self) -> &'static str {
+        self.stream
+    }
+
+    /// Queues what the pipe holds, and nothing after that. The thread ends once the console has
+    /// that too. Returns whether a process may write more.
+    pub(super) fn stop(&mut self) -> bool {
+        let has_writers = self.source.lock().finish();
+        self.waker = None;
+        has_writers
+    }
+}
+
+/// The reading end of a pipe.
+struct Source {
+    /// `None` once it is finished.
+    pipe: Option<Arc<PipeReader>>,
+    index: usize,
+    queue: Arc<Queue>,
+    /// The last bytes, which the console does not have yet.
+    rest: Vec<u8>,
+}
+
+impl Source {
+    /// Reads and queues bytes of a pipe that is ready. Returns their number, or 0 at the end.
+    fn read(&self, buffer: &mut [u8]) -> usize {
+        let count = self.pipe.as_deref().map_or(0, |mut pipe| pipe.read(buffer).unwrap_or(0));
+        if count > 0 {
+            self.queue.push(self.index, &buffer[..count]);
+        }
+        count
+    }
+
+    /// Reads and queues the rest. Returns whether a process may write more.
+    fn finish(&mut self) -> bool {
+        let Some(pipe) = self.pipe.take() else { return false };
+        let has_writers = pipe::has_writers(&pipe);
+
+        self.rest = pipe::read_available(&pipe);
+        if !self.rest.is_empty() {
+            self.queue.push(self.index, &self.rest);
+        }
+        has_writers
+    }
+}
+
+/// The body of a copier's thread. Its end closes the pipe, so that a program whose console has lost
+/// its reader gets SIGPIPE.
+fn copy(pipe: Arc<PipeReader>, source: &Mutex<Source>, wake_up: &PipeReader, mut console: Console) {
+    let mut buffer = vec![0; READ_BYTES];
+    let wanted = [(pipe.as_raw_fd(), POLLIN), (wake_up.as_raw_fd(), POLLIN), (console.watched, 0)];
+
+    while console.has_reader {
+        let [of_pipe, of_waker, of_console] = pipe::poll(wanted, None);
+        if of_console != 0 {
+            console.has_reader = false;
+        } else if of_waker != 0 {
+            break;
+        } else if of_pipe != 0 {
+            let count = source.lock().read(&mut buffer);
+            if count == 0 {
+                break;
+            }
+            console.write(&buffer[..count]);
+        }
+    }
+
+    let rest = {
+        let mut source = source.lock();
+        source.finish();
+        std::mem::take(&mut source.rest)
+    };
+    console.write(&rest);
+
+    let [of_pipe] = pipe::poll([(pipe.as_raw_fd(), POLLIN)], Some(Duration::ZERO));
+    let is_exhausted = of_pipe == POLLHUP;
+    if console.has_reader && !is_exhausted {
+        // Without `cat`, the descendant gets SIGPIPE.
+        let _best_effort = hand_over(&pipe, console.number);
+    }
+}
+
+/// Has `cat` copy the output of a descendant that outlives this process, and would otherwise die of
+/// SIGPIPE. It inherits the blocked signals, and so ends only with the pipe or the console.
+fn hand_over(pipe: &PipeReader, console: RawFd) -> io::Result<()> {
+    let mut cat = Command::new("cat");
+    cat.stdin(pipe.try_clone()?).stdout(stream::borrow(console).try_clone()?).stderr(Stdio::null());
+    cat.spawn().map(drop)
+}
+
+/// The standard stream to which a pipe is copied.
+struct Console {
+    number: RawFd,
+    /// The same number if the departure of its reader is final, and otherwise -1.
+    watched: RawFd,
+    has_reader: bool,
+    has_warned: bool,
+}
+
+impl Console {
+    /// `sample` is any pipe without a name.
+    fn new(number: RawFd, sample: &File) -> io::Result<Self> {
+        let metadata = stream::borrow(number).metadata()?;
+        // A named pipe, which is on another device, can get a new reader.
+        let is_pipe = metadata.file_type().is_fifo() && metadata.dev() == sample.metadata()?.dev();
+        let watched = if is_pipe || metadata.file_type().is_socket() { number } else { -1 };
+        Ok(Self { number, watched, has_reader: true, has_warned: false })
+    }
+
+    fn write(&mut self, mut bytes: &[u8]) {
+        while !bytes.is_empty() && self.has_reader {
+            let error = match stream::borrow(self.number).write(bytes) {
+                Ok(count) => {
+                    bytes = &bytes[count..];
+                    continue;
+                }
+                Err(error) => error,
+            };
+
+            match error.kind() {
+                io::ErrorKind::Interrupted => {}
+                io::ErrorKind::WouldBlock => _ = pipe::poll([(self.number, POLLOUT)], None),
+                io::ErrorKind::BrokenPipe => self.has_reader = false,
+                // Only SIGPIPE could tell the program, which would survive a full disk without us.
+                _ => return self.warn_once(&error),
+            }
+        }
+    }
+
+    fn warn_once(&mut self, error: &io::Error) {
+        if !std::mem::replace(&mut self.has_warned, true) {
+            warn(&format!("cannot write the program's output to the console: {error}"));
+        }
+    }
+}

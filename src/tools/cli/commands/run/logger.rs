@@ -1,0 +1,175 @@
+//! The thread that turns the program's output and its end into records, and delivers them.
+
+use std::error::Error;
+use std::mem::ManuallyDrop;
+use std::sync::Arc;
+
+use super::ending::Ending;
+use super::events::{Event, Events};
+use super::queue::{Item, Queue};
+use super::tail::Tail;
+use super::{is_process_one, warn, warn_of_no_logging};
+use crate::client::Start;
+use crate::client::logger::adapter_api::{AdapterApi, Call};
+use crate::primitives::clock::Clock;
+use crate::record::Structured;
+use crate::record::tag::Tag;
+use crate::sys::thread;
+use crate::tools::cli::orphans::{self, OrphanRecovery, Outputs, Remainder};
+use crate::tools::sidecar::files::parse::Format;
+use crate::tools::sidecar::files::pipe::PipeParser;
+use crate::{Client, Config, Severity};
+
+/// The part of `record.bytes_max` that is left for the time and the attributes `stream` and `part`.
+const ATTRIBUTES_BYTES: usize = 128;
+
+pub(super) struct Logger {
+    pub(super) config: Config,
+    /// `None` with `--exit-only`.
+    pub(super) format: Option<Format>,
+    /// The attribute `stream` of each pipe.
+    pub(super) streams: Vec<&'static str>,
+    /// The program's file name.
+    pub(super) program: String,
+    pub(super) clock: Clock,
+}
+
+/// Keeps the copiers from waiting for a logger that has ended, even by a panic.
+struct CloseOnDrop(Arc<Queue>);
+
+impl Drop for CloseOnDrop {
+    fn drop(&mut self) {
+        self.0.close();
+    }
+}
+
+impl Logger {
+    pub(super) fn start(self, queue: Arc<Queue>, events: &mut Events) {
+        let queue = CloseOnDrop(queue);
+        let ended = events.on_drop(Event::LoggerEnded);
+        events.is_logging = true;
+
+        let started = thread::start("logdrive-log", move || {
+            let (_ended, queue) = (ended, queue);
+            if let Err(error) = self.run(&queue.0) {
+                warn_of_no_logging(&error);
+            }
+        });
+        if let Err(error) = started {
+            warn_of_no_logging(&error);
+        }
+    }
+
+    fn run(&self, queue: &Queue) -> Result<(), Box<dyn Error>> {
+        let settings = self.config.settings()?;
+        let text_bytes_max = usize::try_from(settings.ring.record_bytes_max)? - ATTRIBUTES_BYTES;
+
+        // A panic must not close the client, which would state that the run has all lines.
+        let client = ManuallyDrop::new(Client::start_as(&self.config, Start::NowAwaitingSecrets)?);
+        // A verifier thus knows of the run even if the program prints nothing.
+        AdapterApi::of(&client).levels().start_threads();
+
+        let (ending, tails) = match &self.format {
+            Some(format) => (self.send_lines(&client, queue, format, text_bytes_max), Vec::new()),
+            None => self.keep_tails(queue, text_bytes_max),
+        };
+        self.send_ending(&client, &ending, tails);
+
+        let client = ManuallyDrop::into_inner(client);
+        let close = || client.close(settings.client.close_deadline).is_ok();
+        self.deliver(&settings.client.name, close)
+    }
+
+    fn send_lines(
+        &self,
+        client: &Client,
+        queue: &Queue,
+        format: &Format,
+        text_bytes_max: usize,
+    ) -> Ending {
+        let sends_types = AdapterApi::of(client).options().sends_types;
+        let format = Format { sends_types, ..format.clone() };
+        let parser = |stream: &_| PipeParser::new(*stream, format.clone(), text_bytes_max);
+        let mut parsers = Vec::from_iter(self.streams.iter().map(parser));
+        let emit = &|severity, body: Structured<'_>| send(client, severity, body);
+
+        let ending = loop {
+            // Timeouts follow the times of the reads, so that a backlog splits no stack trace.
+            let now = match queue.pop(parsers.iter().filter_map(PipeParser::deadline).min()) {
+                Some(Item::Chunk(chunk)) => {
+                    parsers[chunk.pipe].feed(&chunk.bytes, chunk.read, emit);
+                    chunk.read.moment
+                }
+                Some(Item::End(ending)) => break ending,
+                None => self.clock.moment(),
+            };
+
+            for parser in &mut parsers {
+                parser.expire(now, emit);
+            }
+        };
+
+        for parser in parsers {
+            parser.finish(self.clock.moment(), emit);
+        }
+        ending
+    }
+
+    fn keep_tails(&self, queue: &Queue, text_bytes_max: usize) -> (Ending, Vec<Tail>) {
+        let mut tails = Vec::from_iter(self.streams.iter().map(|it| Tail::new(it, text_bytes_max)));
+        loop {
+            match queue.pop(None) {
+                Some(Item::Chunk(chunk)) => tails[chunk.pipe].feed(&chunk.bytes),
+                Some(Item::End(ending)) => return (ending, tails),
+                None => {}
+            }
+        }
+    }
+
+    fn send_ending(&self, client: &Client, ending: &Ending, tails: Vec<Tail>) {
+        let mut text = ending.message(&self.program).into_bytes();
+        if ending.is_failure() {
+            for tail in tails {
+                tail.append_to(&mut text);
+            }
+        }
+
+        let attributes = ending.attributes();
+        let time = Some(self.clock.wall_nanos());
+        send(
+            client,
+            ending.severity(),
+            Structured { fields: attributes.fields(), time, text: &text },
+        );
+    }
+
+    /// Calls `close`, delivers what the program's own clients have left, and warns of the rest.
+    fn deliver(&self, name: &str, close: impl FnOnce() -> bool) -> Result<(), Box<dyn Error>> {
+        let mut config = self.config.clone();
+        let _given_at_opening = config.for_command()?;
+
+        // On a host, other names belong to other programs.
+        let outputs = Outputs::of([config]);
+        let outputs = if is_process_one() { outputs } else { outputs.restricted_to(name) };
+        let is_delivered = OrphanRecovery::new(warn).drain(&outputs, close);
+
+        // The client has warned of those with its own name.
+        for slot in outputs.undelivered().iter().filter(|it| is_delivered || it.service() != name) {
+            warn(&Remainder::of(slot).message);
+        }
+        for slot in outputs.of_other_destinations().iter().filter(|it| it.service() != name) {
+            warn(&orphans::describe_other_destination(slot, "`logdrive run`"));
+        }
+        Ok(())
+    }
+}
+
+/// Logs as an adapter does: it waits for room in the rings during a burst, but not in an outage.
+fn send(client: &Client, severity: Severity, body: Structured<'_>) {
+    let adapter = AdapterApi::of(client);
+    if client.is_enabled(severity)
+        && let Some(route) = adapter.route(severity, Call::default())
+    {
+        let _counted_and_reported = adapter.write_message(route, None, body, true, Tag::default());
+    }
+}

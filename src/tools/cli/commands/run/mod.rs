@@ -1,0 +1,154 @@
+//! `logdrive run`: runs a program, and sends its output and how it ended.
+//!
+//! ```text
+//! program -> pipe -> copier -> console
+//!                       '----> queue -> logger -> client
+//! ```
+//!
+//! The main thread supervises the program (`program`), and never waits for the console or the
+//! client. Each pipe has a thread (`copier`), so that a blocked stream does not hold up the other.
+//! The `logger` opens the client only after the program has started. The program therefore neither
+//! waits for that, nor inherits anything from the client.
+
+mod arguments;
+mod copier;
+mod ending;
+mod events;
+mod logger;
+mod program;
+mod queue;
+mod tail;
+
+use std::error::Error;
+use std::process::Command;
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::Config;
+use crate::primitives::clock::Clock;
+use crate::sys::fs::stderr;
+use crate::sys::process::child;
+use crate::sys::signal::forwarding::Inherited;
+use crate::sys::signal::signals;
+pub(crate) use crate::tools::cli::commands::run::arguments::Arguments;
+use crate::tools::cli::commands::run::copier::Copier;
+use crate::tools::cli::commands::run::ending::{Ending, Status};
+use crate::tools::cli::commands::run::events::Events;
+use crate::tools::cli::commands::run::logger::Logger;
+use crate::tools::cli::commands::run::queue::Queue;
+
+/// The exit code for a failure of this command itself, as with `env`.
+const OWN_FAILURE: i32 = 125;
+/// How long the pipes are read after the program's end, for a child that ends just after it.
+const PIPES_TIMEOUT: Duration = Duration::from_millis(200);
+/// How long a blocked console delays the end once a stop has been requested.
+const CONSOLE_TIMEOUT: Duration = Duration::from_secs(2);
+/// The time beyond `close.deadline` after which the logger counts as stuck, as on a hung disk.
+const LOGGER_GRACE: Duration = Duration::from_secs(3);
+/// How long a warning waits for a blocked console.
+const WARNING_TIMEOUT: Duration = Duration::from_secs(1);
+
+pub(crate) fn run(arguments: &Arguments) -> ! {
+    let inherited = Inherited::capture();
+    // Threads inherit this mask. Only that of `Events` takes signals.
+    let _blocked = signals::block_all();
+
+    // Exit handlers are skipped: they would end a stuck logger's run as if it had all lines.
+    match supervise(arguments, inherited) {
+        Ok(Status::Killed(signal)) => child::die_by(signal),
+        Ok(Status::Exited(code) | Status::NotStarted { code, .. }) => child::exit(code),
+        Err(error) => {
+            warn(&error.to_string());
+            child::exit(OWN_FAILURE)
+        }
+    }
+}
+
+/// Prints a usage error, and exits with a code that programs do not use.
+pub(crate) fn exit_for_usage(error: &clap::Error) -> ! {
+    // There is nowhere to report a failure to write to standard error.
+    let _unread = error.print();
+    child::exit(OWN_FAILURE)
+}
+
+/// Runs the program to its end, and delivers the records. Fails only before the program starts.
+fn supervise(arguments: &Arguments, inherited: Inherited) -> Result<Status, Box<dyn Error>> {
+    arguments.check_options()?;
+    let format = arguments.parsing.format()?;
+    let clock = Clock::start();
+    let mut events = Events::start(clock)?;
+
+    let mut command = Command::new(&arguments.command[0]);
+    command.args(&arguments.command[1..]);
+
+    let config = arguments.config().inspect_err(|error| warn_of_no_logging(error)).ok();
+    let queue = Arc::new(Queue::new(clock));
+    let mut copiers = match config {
+        Some(_) => copier::start_all(&mut command, &queue, &events)?,
+        None => Vec::new(),
+    };
+
+    let started = program::start(command, inherited, clock);
+    let logger_timeout = config.as_ref().map_or(Duration::ZERO, logger_timeout);
+    if let Some(config) = config {
+        let streams = copiers.iter().map(Copier::stream).collect();
+        let format = (!arguments.exit_only).then_some(format);
+        let program = arguments.program_name();
+        Logger { config, format, streams, program, clock }.start(queue.clone(), &mut events);
+    }
+
+    let mut ending = match started {
+        Ok(program) => program.wait(&mut events),
+        Err(error) => {
+            let path = arguments.command[0].display();
+            warn(&format!("cannot run {path}: {error}"));
+            Ending::not_started(&error)
+        }
+    };
+
+    events.wait_while(Some(PIPES_TIMEOUT), |events| events.copiers_ended < copiers.len());
+    queue.lift_limit();
+    for copier in &mut copiers {
+        ending.is_output_open |= copier.stop();
+    }
+
+    let status = ending.status.clone();
+    queue.end(ending);
+    wait_for_threads(&mut events, copiers.len(), logger_timeout, clock);
+    Ok(status)
+}
+
+fn logger_timeout(config: &Config) -> Duration {
+    config.settings().map_or(Duration::ZERO, |it| it.client.close_deadline) + LOGGER_GRACE
+}
+
+/// Waits until the records are delivered, and the console has the rest of the output.
+fn wait_for_threads(events: &mut Events, copiers: usize, logger_timeout: Duration, clock: Clock) {
+    let start = clock.moment();
+    events.wait_while(Some(logger_timeout), |events| events.is_logging);
+    if events.is_logging {
+        warn(&format!("records may be lost: logging has not finished within {logger_timeout:?}"));
+    }
+
+    // The reader may be a pager. The program would have waited for it too, unless it was stopped.
+    let is_copying = |events: &Events| events.copiers_ended < copiers;
+    events.wait_while(None, |events| is_copying(events) && !events.is_stop_requested());
+
+    let rest = CONSOLE_TIMEOUT.saturating_sub(clock.moment().since(start));
+    events.wait_while(Some(rest), is_copying);
+}
+
+fn warn_of_no_logging(cause: &dyn std::fmt::Display) {
+    warn(&format!("the program's output is not sent: {cause}"));
+}
+
+/// Writes a line to standard error, which is the program's too.
+fn warn(text: &str) {
+    let line = format!("logdrive: {}\n", text.replace(char::is_control, " "));
+    let _no_other_channel = stderr::write_within(&line, WARNING_TIMEOUT);
+}
+
+/// Returns whether this is the first process of a container.
+fn is_process_one() -> bool {
+    std::process::id() == 1
+}

@@ -1,0 +1,132 @@
+//! Parses the bytes of one pipe as they arrive. Unlike a file, a pipe cannot be read again, so the
+//! bytes of an unfinished record are kept here.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use crate::primitives::ids::Moment;
+use crate::record::{Record, Severity, Structured};
+use crate::tools::sidecar::files::parse::emitter::Sink;
+use crate::tools::sidecar::files::parse::encoding::PREFIX_BYTES;
+use crate::tools::sidecar::files::parse::{Boundary, Format, Input, Parser, Progress};
+use crate::tools::sidecar::files::{Now, ReadTimes};
+
+/// Receives each record.
+pub(crate) type Emit<'a> = &'a dyn Fn(Severity, Structured<'_>);
+
+pub(crate) struct PipeParser {
+    parser: Parser,
+    format: Format,
+    progress: Progress,
+    /// The first bytes of the pipe, which give its encoding.
+    prefix: Vec<u8>,
+    /// The number of bytes before `pending`.
+    offset: u64,
+    pending: Vec<u8>,
+    /// When the first and the last of the pending bytes were read, in Unix nanoseconds.
+    first_read: u64,
+    last_read: u64,
+    read_times: ReadTimes,
+}
+
+impl PipeParser {
+    /// `stream` is that attribute's value. Records above `text_bytes_max` are split into parts.
+    pub(crate) fn new(stream: &'static str, format: Format, text_bytes_max: usize) -> Self {
+        Self {
+            parser: Parser::new(text_bytes_max),
+            format: Format { pipe: Some(stream), ..format },
+            progress: Progress::default(),
+            prefix: Vec::new(),
+            offset: 0,
+            pending: Vec::new(),
+            first_read: 0,
+            last_read: 0,
+            read_times: ReadTimes::default(),
+        }
+    }
+
+    /// Emits the records that are complete with `bytes`, which were read at `read`.
+    pub(crate) fn feed(&mut self, bytes: &[u8], read: Now, emit: Emit<'_>) {
+        let room = PREFIX_BYTES - self.prefix.len();
+        self.prefix.extend_from_slice(&bytes[..room.min(bytes.len())]);
+
+        if self.pending.is_empty() {
+            self.first_read = read.wall;
+        }
+        self.last_read = read.wall;
+        self.pending.extend_from_slice(bytes);
+
+        self.parse(Boundary::EndOfFile { flush: false }, read.moment, emit);
+        if self.pending.len() >= self.parser.input_bytes_max() {
+            self.parse(Boundary::BufferFull, read.moment, emit);
+        }
+    }
+
+    /// Returns when [`PipeParser::expire`] has a record to emit.
+    pub(crate) fn deadline(&self) -> Option<Moment> {
+        self.progress.deadline
+    }
+
+    /// Emits a multiline record whose flush timeout has passed.
+    pub(crate) fn expire(&mut self, now: Moment, emit: Emit<'_>) {
+        if self.deadline().is_some_and(|deadline| deadline <= now) {
+            self.parse(Boundary::EndOfFile { flush: false }, now, emit);
+        }
+    }
+
+    /// Emits the rest, even a line without a line ending.
+    pub(crate) fn finish(mut self, now: Moment, emit: Emit<'_>) {
+        self.parse(Boundary::Final, now, emit);
+    }
+
+    fn parse(&mut self, boundary: Boundary, moment: Moment, emit: Emit<'_>) {
+        let input = Input {
+            path: Path::new(""),
+            links: &Arc::default,
+            pod: None,
+            prefix: &self.prefix,
+            offset: self.offset,
+            bytes: &self.pending,
+            boundary,
+        };
+        let mut sink = TimedSink {
+            emit,
+            record_read: self.first_read,
+            last_read: self.last_read,
+            read_times: &mut self.read_times,
+        };
+
+        let now = Now { moment, wall: self.last_read };
+        let consumed = self.parser.parse(input, &self.format, &mut self.progress, &mut sink, now);
+
+        self.first_read = sink.record_read;
+        self.offset += consumed as u64;
+        self.pending.drain(..consumed);
+    }
+}
+
+/// Gives a record without a time of its own the time at which it began. A line may have waited for
+/// the next one, which shows that no stack trace follows.
+struct TimedSink<'a> {
+    emit: Emit<'a>,
+    /// When the next record's first byte was read.
+    record_read: u64,
+    /// The parser passes this time for a record that has none.
+    last_read: u64,
+    read_times: &'a mut ReadTimes,
+}
+
+impl Sink for TimedSink<'_> {
+    fn push(&mut self, record: Record<'_, Structured<'_>>, time: Option<u64>) {
+        self.read_times.advance(self.record_read);
+        self.record_read = self.last_read;
+
+        let own_time = time.filter(|time| *time != self.last_read);
+        let time = own_time.unwrap_or_else(|| self.read_times.next());
+        (self.emit)(record.severity, Structured { time: Some(time), ..record.body });
+    }
+
+    fn is_full(&self) -> bool {
+        false
+    }
+}
