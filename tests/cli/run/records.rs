@@ -93,14 +93,13 @@ fn exit_only_sends_the_end_of_the_output_and_only_after_a_failure() {
 
     let [success, failure] = &host.records()[..] else { panic!("{:?}", host.messages()) };
     assert_eq!(field(success, "severity"), "INFO");
-    assert!(!field(success, "value").contains("fine"), "{success}");
+    assert!(!success.to_string().contains("fine"), "{success}");
 
     assert_eq!([field(failure, "severity"), field(failure, "signal")], ["ERROR", "SIGSEGV"]);
-    let (head, rest) = field(failure, "value").split_once("\n--- stdout ---\n").unwrap();
-    let (out, err) = rest.split_once("\n--- stderr ---\n").unwrap();
-    assert!(head.starts_with("sh was killed by SIGSEGV after "), "{head}");
-    assert!(out.lines().map(|it| it.parse::<u32>().unwrap()).eq(97_271..=100_000));
-    assert_eq!(err, "the cause");
+    assert!(field(failure, "value").starts_with("sh was killed by SIGSEGV after "), "{failure}");
+    let numbers = field(failure, "stdout").lines().map(|it| it.parse::<u32>().unwrap());
+    assert!(numbers.eq(97_271..=100_000));
+    assert_eq!(field(failure, "stderr"), "the cause");
 }
 
 #[test]

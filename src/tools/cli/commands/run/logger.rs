@@ -127,20 +127,17 @@ impl Logger {
     }
 
     fn send_ending(&self, client: &Client, ending: &Ending, tails: Vec<Tail>) {
-        let mut text = ending.message(&self.program).into_bytes();
+        let mut attributes = ending.attributes();
         if ending.is_failure() {
             for tail in tails {
-                tail.append_to(&mut text);
+                tail.add_to(&mut attributes);
             }
         }
 
-        let attributes = ending.attributes();
+        let message = ending.message(&self.program);
         let time = Some(self.clock.wall_nanos());
-        send(
-            client,
-            ending.severity(),
-            Structured { fields: attributes.fields(), time, text: &text },
-        );
+        let body = Structured { fields: attributes.fields(), time, text: message.as_bytes() };
+        send(client, ending.severity(), body);
     }
 
     /// Calls `close`, delivers what the program's own clients have left, and warns of the rest.

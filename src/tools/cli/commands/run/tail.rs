@@ -2,6 +2,8 @@
 
 use std::collections::VecDeque;
 
+use crate::record::value::{FieldsBuf, Value};
+
 /// The most bytes that are kept of each stream.
 const TAIL_BYTES_MAX: usize = 16 << 10;
 
@@ -13,7 +15,7 @@ pub(super) struct Tail {
 }
 
 impl Tail {
-    /// `text_bytes_max` is the limit of a message, which needs room for both streams.
+    /// `text_bytes_max` is the limit of a record, which needs room for both streams.
     pub(super) fn new(stream: &'static str, text_bytes_max: usize) -> Self {
         let bytes_max = TAIL_BYTES_MAX.min(text_bytes_max / 3);
         Self { stream, bytes: VecDeque::new(), bytes_max, is_cut: false }
@@ -27,8 +29,9 @@ impl Tail {
         self.is_cut |= excess > 0;
     }
 
-    /// Appends the stream's name and its last lines to `message`, unless it has none.
-    pub(super) fn append_to(mut self, message: &mut Vec<u8>) {
+    /// Adds the last lines, if there are any, under the stream's name. In the message, they would
+    /// look like second copies of the records that the program has also logged.
+    pub(super) fn add_to(mut self, attributes: &mut FieldsBuf) {
         let mut text = self.bytes.make_contiguous().trim_ascii_end();
         if text.is_empty() {
             return;
@@ -38,7 +41,6 @@ impl Tail {
         if let Some(end) = memchr::memchr(b'\n', text).filter(|_| self.is_cut) {
             text = &text[end + 1..];
         }
-        message.extend_from_slice(format!("\n--- {} ---\n", self.stream).as_bytes());
-        message.extend_from_slice(text);
+        attributes.push(self.stream, Value::String(text));
     }
 }
