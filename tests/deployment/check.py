@@ -1,6 +1,6 @@
 """Ends the containers of the example pod and Deployment while they log, and counts what Kafka has.
 
-Usage: check.py WORK IMAGE_ARCHIVE, from .ci/deployment.
+Usage: check.py WORK IMAGE_ARCHIVE [run], from .ci/deployment. `run` selects the trials of that command.
 """
 
 import atexit
@@ -11,6 +11,7 @@ from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
+import entry_point
 import yaml  # type: ignore[import-untyped]
 from podman import Manifest, Pod, Podman, wait_until
 from release import Release
@@ -18,7 +19,7 @@ from service import PROGRAMS, Service
 
 EXAMPLES = Path("examples/integrations/deployment")
 POD = yaml.safe_load((EXAMPLES / "pod.yaml").read_text())["spec"]
-DEPLOYMENT = yaml.safe_load((EXAMPLES / "deployment.yaml").read_text())["spec"]["template"]["spec"]
+DEPLOYMENT = yaml.safe_load((EXAMPLES / "deployment-sidecar.yaml").read_text())["spec"]["template"]["spec"]
 ENDS = ["stop", "kill", "replace"]
 PARALLEL_MAX = 3
 
@@ -140,13 +141,15 @@ def check_control(podman: Podman, release: Release) -> None:
     assert lost > 0 and verdict == "unknown", "the control's loss went unnoticed"
 
 
-def main(work: str, archive: str) -> None:
+def main(work: str, archive: str, only: str = "") -> None:
     podman = Podman(Path(work), archive)
     atexit.register(podman.run, "rm", "--all", "--force", "--time=0")
     release = Release(podman)
-    services = run_trials(podman, release)
+    servers, workers = entry_point.run_trials(podman, release)
+    services = [] if only == "run" else run_trials(podman, release)
 
     metrics = release.start_verifier()
+    entry_point.judge(servers, workers, release)
     values = release.kafka.consume()
     failed = [it.name for it in services if judge(it, release, values) != (0, "complete")]
     assert not failed, f"lost records or raised an alarm: {failed}"
@@ -156,7 +159,8 @@ def main(work: str, archive: str) -> None:
     # A period also includes the runs without records, such as those of the sidecars.
     assert release.verdict("--since=1h") == ("complete", len(values)), podman.log("verifier")
 
-    check_control(podman, release)
+    if only != "run":
+        check_control(podman, release)
 
 
 if __name__ == "__main__":

@@ -75,7 +75,7 @@ class Pod:
         ]
         if container["securityContext"].get("readOnlyRootFilesystem"):
             flags += ["--read-only", "--read-only-tmpfs=false"]
-        for mount in container["volumeMounts"] or []:
+        for mount in container.get("volumeMounts") or []:
             flags.append(f"--volume={self.volume(mount['name'])}:{mount['mountPath']}")
 
         words = container.get("command", []) + container.get("args", [])

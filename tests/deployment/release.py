@@ -45,8 +45,13 @@ class Kafka:
 
     def consume(self, topic: str = TOPIC) -> list[str]:
         """Reads the values with librdkafka."""
-        rows = subprocess.check_output([PEERS_PYTHON, "tests/peers/consume.py", self.address, topic], text=True)
-        return [bytes.fromhex(row.split("\t")[3]).decode() for row in rows.splitlines()]
+        return [value for value, _ in self.consume_with_services(topic)]
+
+    def consume_with_services(self, topic: str = TOPIC) -> list[tuple[str, str]]:
+        """Reads each value with its header `service.name`, which may be empty."""
+        command = [PEERS_PYTHON, "tests/peers/consume.py", "--header=service.name", self.address, topic]
+        rows = (row.split("\t") for row in subprocess.check_output(command, text=True).splitlines())
+        return [(bytes.fromhex(value).decode(), bytes.fromhex(service).decode()) for *_, value, service in rows]
 
 
 class Release:

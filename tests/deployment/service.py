@@ -14,6 +14,30 @@ PROGRAMS = {
 RECORDS_PER_RUN_MIN = 100
 
 
+def write_program(app: Path, script: str) -> None:
+    """Writes the program that the examples start, as the directory `app` will be mounted."""
+    program = app / "shop"
+    program.write_text(f"#!/bin/sh\n{script}\n")
+    program.chmod(0o755)
+
+
+def start_container(pod: Pod, name: str, app: Path) -> None:
+    """Starts a new container, which has the host's /usr in place of an image."""
+    root = Path(tempfile.mkdtemp(dir=pod.podman.work))
+    root.chmod(0o755)
+    for link in "bin", "lib", "lib64":
+        (root / link).symlink_to(f"usr/{link}")
+    for directory in "etc", "tmp", "var/tmp":
+        (root / directory).mkdir(parents=True)
+        (root / directory).chmod(0o1777)
+
+    flags = [f"--volume={it}:{it}:ro" for it in ["/usr", *Path("/etc").glob("java*")]]
+    flags += [f"--volume={pod.podman.work}/services:/opt:ro", f"--volume={app}:/app"]
+    flags += ["--env=PATH=/opt/bin:/usr/bin", f"--env=LOGDRIVE_NAME={name}"]
+    container = {"command": ["/app/shop"], **pod.spec["containers"][0]}
+    pod.start(name, container, *flags, "--rootfs", str(root))
+
+
 class Service:
     """Its container has the same name as its client."""
 
@@ -23,28 +47,14 @@ class Service:
         self.pod = Pod(podman, name, spec)
         self.app = self.pod.volume("app")
 
-        program = self.app / "shop"
-        program.write_text(f'#!/bin/sh\nexec {PROGRAMS[language]} "{name} $(date +%s%N)" >>/app/accepted\n')
-        program.chmod(0o755)
+        write_program(self.app, f'exec {PROGRAMS[language]} "{name} $(date +%s%N)" >>/app/accepted')
 
     def accepted(self) -> list[str]:
         path = self.app / "accepted"
         return path.read_text().splitlines() if path.exists() else []
 
     def create(self) -> None:
-        """Starts a new container, which has the host's /usr in place of an image."""
-        root = Path(tempfile.mkdtemp(dir=self.podman.work))
-        root.chmod(0o755)
-        for name in "bin", "lib", "lib64":
-            (root / name).symlink_to(f"usr/{name}")
-        for name in "etc", "tmp", "var/tmp":
-            (root / name).mkdir(parents=True)
-            (root / name).chmod(0o1777)
-
-        mounts = [f"--volume={it}:{it}:ro" for it in ["/usr", *Path("/etc").glob("java*")]]
-        mounts += [f"--volume={self.podman.work}/services:/opt:ro", f"--volume={self.app}:/app"]
-        container = {"command": ["/app/shop"], **self.pod.spec["containers"][0]}
-        self.pod.start(self.name, container, *mounts, f"--env=LOGDRIVE_NAME={self.name}", "--rootfs", str(root))
+        start_container(self.pod, self.name, self.app)
         self.await_records()
 
     def restart(self) -> None:

@@ -1,6 +1,8 @@
 """Reads whole topics as any consumer would (read_committed) and prints them, partition by partition.
 
-    consume.py BOOTSTRAP TOPIC...
+    consume.py [--header=NAME] BOOTSTRAP TOPIC...
+
+With --header, the value of that header is a further column.
 
 One line per record: partition, offset, key and value in hexadecimal, separated by tabs; `-` for no
 key. An empty line ends each topic but the last one. Ends when every partition was read up to the end that it had at the start. What a client may
@@ -54,6 +56,7 @@ def partitions_of(consumer, topic, timeout):
 
 
 def main():
+    header = sys.argv.pop(1).partition("=")[2] if sys.argv[1].startswith("--header=") else None
     bootstrap, *topics = sys.argv[1:]
     consumer = Consumer(
         {
@@ -72,11 +75,11 @@ def main():
     for number, topic in enumerate(topics):
         if number > 0:
             print()
-        read(consumer, topic)
+        read(consumer, topic, header)
     consumer.close()
 
 
-def read(consumer, topic):
+def read(consumer, topic, header):
     for partition in with_patience(lambda timeout: partitions_of(consumer, topic, timeout)):
         here = TopicPartition(topic, partition)
         low, high = with_patience(lambda timeout, here=here: consumer.get_watermark_offsets(here, timeout=timeout))
@@ -93,7 +96,8 @@ def read(consumer, topic):
                 raise KafkaException(message.error())
             deadline = time.monotonic() + DEADLINE_SECONDS
             key = "-" if message.key() is None else message.key().hex()
-            print(partition, message.offset(), key, message.value().hex(), sep="\t")
+            more = [dict(message.headers() or []).get(header, b"").hex()] if header else []
+            print(partition, message.offset(), key, message.value().hex(), *more, sep="\t")
             position = message.offset() + 1
 
 

@@ -22,7 +22,7 @@ declare -A system_packages=(
     [image]='skopeo umoci ca-certificates'
     [java]='openjdk-17-jdk-headless maven'
     [network]='iproute2 nftables procps curl openssl'
-    [podman]='podman crun tini python3-yaml'
+    [podman]='podman crun tini python3-yaml gunicorn nodejs'
     [rsyslog]=rsyslog
 )
 

@@ -82,7 +82,9 @@ fn the_chart_and_the_examples_have_the_least_privileges() {
     let data = json!({"name": "data", "persistentVolumeClaim": {"claimName": "data"}});
     receiver["spec"]["volumes"].as_array_mut().unwrap().push(data);
     cluster.create_pod("receiver", receiver).unwrap();
-    for example in ["deployment/pod", "kubernetes/pod", "kubernetes/node"] {
+    for example in
+        ["deployment/pod", "deployment/deployment-sidecar", "kubernetes/pod", "kubernetes/node"]
+    {
         let file = format!("{ROOT}/examples/integrations/{example}.yaml");
         cluster.run(&format!("kubectl create --dry-run=server --validate=strict -f '{file}'"));
     }
