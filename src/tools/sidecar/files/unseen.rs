@@ -4,7 +4,7 @@
 //! directory. After a short time, a change therefore counts only if it removed something unknown.
 //!
 //! A path without wildcards needs no such guess while it has the same file as before. Only a
-//! fingerprint shows that: a file that was empty may have been filled and truncated since.
+//! fingerprint or an old change time shows that: an empty file may have been filled and truncated.
 
 use std::collections::BTreeSet;
 use std::fs::{self, Metadata};
@@ -41,10 +41,6 @@ impl Fingerprinted {
         let empty = empty.map(|known| known.saved.number).collect();
         Self { first_new: table.next_number(), empty }
     }
-
-    fn contains(&self, known: &Generation) -> bool {
-        known.saved.number < self.first_new && !self.empty.contains(&known.saved.number)
-    }
 }
 
 /// Returns a directory that may have held an unknown file in the time `unobserved`. `before` was
@@ -57,7 +53,7 @@ pub(super) fn find(
     before: &Fingerprinted,
 ) -> Option<PathBuf> {
     let mut doubtful = rules.to_vec();
-    doubtful.retain(|rule| !has_same_file(rule, table, before));
+    doubtful.retain(|rule| !has_same_file(rule, table, before, unobserved.start));
     if doubtful.len() == rules.len() {
         return changed_directory(listing, rules, table, unobserved).cloned();
     }
@@ -67,14 +63,20 @@ pub(super) fn find(
     changed_directory(&listing, &doubtful, table, unobserved).cloned()
 }
 
-/// Returns whether `rule` names one path, which still has a generation of `before`.
-fn has_same_file(rule: &Rule, table: &Table, before: &Fingerprinted) -> bool {
+/// Returns whether `rule` names one path, which still has the file that it had at `time`.
+fn has_same_file(rule: &Rule, table: &Table, before: &Fingerprinted, time: u64) -> bool {
     let path = rule.pattern.as_str();
     if globs::has_wildcard(path) {
         return false;
     }
 
-    let mut older = table.at(Path::new(path)).filter(|known| before.contains(known));
+    let touched_at = |file: Metadata| changed_at(&file).max(Stamp::of(&file).modified);
+    let is_untouched = fs::metadata(path).is_ok_and(|it| touched_at(it) + CREATION_SLACK < time);
+    let is_same = |known: &&Generation| {
+        let number = known.saved.number;
+        number < before.first_new && (is_untouched || !before.empty.contains(&number))
+    };
+    let mut older = table.at(Path::new(path)).filter(is_same);
     older.any(|known| known.location.is_some() && !known.is_rotated)
 }
 

@@ -123,6 +123,21 @@ fn other_files_raise_no_doubt_about_a_literal_path_that_has_the_same_file() {
 }
 
 #[test]
+fn nor_about_a_file_that_has_stayed_empty() {
+    let mut rig = Rig::new("error.log", "");
+    rig.append("error.log", "");
+    rig.start();
+    // The file's change time is real, so the stop must be later than any run of this test.
+    rig.pass(3_600_000);
+    rig.run(12);
+    stop(&mut rig);
+
+    rig.append("notes.txt", "unrelated\n");
+    let away = restart(&mut rig, 65);
+    assert!(!is_doubted(&rig, away));
+}
+
+#[test]
 fn a_frozen_source_is_absent() {
     let mut rig = node();
     rig.append("shop_job_4/app/0.log", LINE);
