@@ -20,6 +20,11 @@ from conftest import PATIENCE_SECONDS, wait_until
 
 import logdrive
 
+TEE = """import io
+class Tee(io.TextIOBase):
+    write, flush, fileno = sys.stdout.write, sys.stdout.flush, sys.stdout.fileno
+sys.stdout = Tee()"""
+
 # Each defines `log`, whose lines on standard output are the bare messages.
 SET_UPS = {
     "handler": "logging.basicConfig(level='INFO', format='%(message)s', handlers=[logdrive.Handler(sys.stdout)])",
@@ -167,6 +172,7 @@ NON_BLOCKING = "os.set_blocking(1, False)"
         ("", NON_BLOCKING),
         ("sys.stdout = open(1, 'w', closefd=False)", NON_BLOCKING),
         (f"{NON_BLOCKING}; sys.stdout = codecs.getwriter('utf-8')(sys.stdout.buffer)", ""),
+        (f"{NON_BLOCKING}; {TEE}", ""),
     ],
 )
 def test_a_full_non_blocking_pipe_makes_the_call_wait(before, after, unbuffered):

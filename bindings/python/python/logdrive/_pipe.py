@@ -24,11 +24,7 @@ _PIECE_CHARS = 400
 def writer_for(stream: Any) -> Callable[[str], None] | None:
     """Returns a function that writes and flushes a text, or None if the stream's own methods are to be used."""
     try:
-        file = stream
-        for layer in ("stream", "buffer", "raw"):
-            file = getattr(file, layer, file)
-        # Any other kind, such as a socket with a timeout, decides itself how long to wait.
-        if os.name != "posix" or not isinstance(file, io.FileIO) or file.seekable():
+        if os.name != "posix" or stream.seekable() or _has_timeout(stream):
             return None
         pipe = _Pipe(stream)
     except Exception:
@@ -50,6 +46,13 @@ def write_all(file: Any, data: bytes) -> None:
         if not data:
             return
         _wait_for_room(file.fileno())
+
+
+def _has_timeout(stream: Any) -> bool:
+    """Returns whether a stream is that of a socket which decides itself how long to wait."""
+    for layer in ("stream", "buffer", "raw", "_sock"):
+        stream = getattr(stream, layer, stream)
+    return hasattr(stream, "gettimeout") and bool(stream.gettimeout())
 
 
 def _is_plain(stream: Any) -> bool:
