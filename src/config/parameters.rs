@@ -1,7 +1,8 @@
 //! Separates logdrive's options from the server's own parameters in the query of an HTTP URL.
 //!
 //! The server would silently ignore a misspelt option. But a parameter that any release has passed
-//! on must keep working, whatever options are added later.
+//! on must keep working, whatever options are added later. An option's exact name is never passed
+//! on, so a new one needs a group and a dot, which servers' parameters rarely have.
 
 use crate::config::error::{ConfigError, nearest};
 use crate::config::option::DESTINATION_PREFIX;
