@@ -10,13 +10,24 @@ from conftest import PATIENCE_SECONDS, wait_until
 import logdrive
 
 JOB = """
-import logdrive, multiprocessing, sys
-url, method, parent = sys.argv[1:]
+import logdrive, multiprocessing, os, sys, threading, time
+url, method, parent, *end = sys.argv[1:]
 client = logdrive.Client(url)
 
 def work(go):
     go.wait()
     client.info("task")
+    if end == ["gives-up"]:
+        client.close(0.1)
+    elif end == ["dies"]:
+        os._exit(0)
+    elif end == ["logs-on"]:
+        threading.Thread(target=log_on, daemon=True).start()
+
+def log_on():
+    while True:
+        client.info("still here")
+        time.sleep(0.01)
 
 if __name__ == "__main__":
     if parent == "logs":
@@ -56,6 +67,20 @@ def test_the_parent_waits_for_the_server_in_place_of_its_child(programs, receive
     assert "task" in receiver.messages()
     assert "drain" not in errors
     assert f"left 1 record for process {job.pid} to deliver" in errors
+
+
+@pytest.mark.parametrize("roles", ["fork logs gives-up", "forkserver logs logs-on", "fork silent dies"])
+def test_the_parent_waits_for_the_records_of_a_child_however_that_has_ended(programs, receiver, roles):
+    job = start_job(programs, receiver.url(**{"backoff.max": "200ms"}), *roles.split())
+    receiver.kill()
+    print(file=job.stdin, flush=True)
+    assert job.stdout.readline() == "joined\n"
+
+    with pytest.raises(subprocess.TimeoutExpired):
+        job.wait(3)
+    receiver.start()
+    job.communicate(timeout=PATIENCE_SECONDS)
+    assert "task" in receiver.messages()
 
 
 def test_a_child_waits_itself_if_its_parent_has_not_logged(programs, receiver):

@@ -4,8 +4,8 @@
 //! how long its exit will wait. It has threads, which adopt its descendants' slots, and a run that
 //! a verifier misses if it never ends.
 //!
-//! A process that leaves its records names the heir in its slot. If that heir ends in turn, the
-//! records fall to whichever process finds them.
+//! Each slot names the parent of its process. An ancestor thus knows which orphans to wait for,
+//! whether they were left to it, given up or cut off by a kill.
 
 use std::cmp::Reverse;
 use std::time::Duration;

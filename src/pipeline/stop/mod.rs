@@ -285,10 +285,6 @@ impl StoppingDestination {
 
         let has_untold = ends::note_untold(shared, end.as_ref(), &mut own.slot);
         let has_records = runs && (own.writer.is_none() || !own.reader.is_drained());
-        if has_records {
-            own.slot.set_heir(shared.mailbox.heir());
-        }
-
         let must_stay = has_untold || shared.mailbox.losses().journal.has_unreported();
         if let Some(marker_writer) = marker_writer {
             marker_writer.on_close(&mut own.slot, must_stay, has_records);

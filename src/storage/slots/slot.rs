@@ -126,11 +126,6 @@ impl Slot {
         self.notes.ends = ends;
     }
 
-    /// Names the ancestor that will deliver the slot. That is written when the slot is dropped.
-    pub(crate) fn set_heir(&mut self, heir: Option<String>) {
-        self.notes.heir = heir;
-    }
-
     pub(crate) fn save_notes(&mut self) -> io::Result<()> {
         match write_slot_file(&self.spool_dir, &self.ring_dir, &self.owner, &self.notes) {
             Ok(()) => self.keep_slot_file(),

@@ -182,7 +182,14 @@ impl SlotDirs {
     pub(crate) fn create(&self) -> Result<Slot, SlotError> {
         let _lock = self.notes.has_worker().then(|| NumberLock::take(&self.location()));
         let destination = self.searcher.adopter.as_ref().map(|adopter| adopter.destination());
-        self.with_free_worker().create_for(destination)
+        let mut slot_dirs = self.with_free_worker();
+
+        // It is noted now, because the process may be killed or never stop its pipeline.
+        let settings = self.notes.settings.as_deref();
+        if settings.is_some_and(|it| !writer_settings::is_of_local_output(it)) {
+            slot_dirs.notes.parent = process::ancestors().next();
+        }
+        slot_dirs.create_for(destination)
     }
 
     /// Returns directories whose next slot gets a worker number that nobody holds.

@@ -7,7 +7,7 @@
 //! |---|---|
 //! | The server is down, and the heir's exit waits at least as long as this wait would | Leave |
 //! | The total time is over | Give up |
-//! | A descendant has left its records to this process | Wait |
+//! | A descendant has ended, and its records are undelivered | Wait |
 //! | The destination has stalled | Give up |
 //! | Otherwise | Wait |
 //!

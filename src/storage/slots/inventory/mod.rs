@@ -131,16 +131,14 @@ impl Inventory {
         clients.map(|slot| slot.recorded_ring_dir().join(ARENA_FILE))
     }
 
-    /// Returns whether a slot was left to this process, or to an heir that has ended since, and no
-    /// other process has taken it over.
+    /// Returns whether a descendant of this process has left a slot that no other has taken over.
     pub(crate) fn has_inherited_slot(&self) -> bool {
         let own = process::token();
-        let is_inherited = |slot: &Entry| match &slot.slot_notes().heir {
-            Some(heir) if *heir == own => true,
-            Some(heir) => !process::runs(heir) && (slot.owner() == Some(&own) || !slot.is_locked()),
-            None => false,
-        };
-        self.at_home().any(|slot| is_inherited(slot) && self.is_ours(slot))
+        let is_left = |slot: &&Entry| !slot.is_locked() || slot.owner() == Some(&own);
+        self.at_home().filter(is_left).any(|slot| {
+            let parent = slot.slot_notes().parent.as_deref();
+            parent.is_some_and(process::is_self_or_descendant) && self.is_ours(slot)
+        })
     }
 
     /// Lists the orphans by location and instance, except those that are the concern of another
