@@ -125,10 +125,10 @@ fn other_files_raise_no_doubt_about_a_literal_path_that_has_the_same_file() {
 #[test]
 fn nor_about_a_file_that_has_stayed_empty() {
     let mut rig = Rig::new("error.log", "");
+    // The file's change time is real, so the stop must be later than any run of this test.
+    rig.now.wall = 4_000_000_000 * SECOND;
     rig.append("error.log", "");
     rig.start();
-    // The file's change time is real, so the stop must be later than any run of this test.
-    rig.pass(3_600_000);
     rig.run(12);
     stop(&mut rig);
 
