@@ -157,7 +157,8 @@ def main(work: str, archive: str, only: str = "") -> None:
     unwatched = [it.name for it in services if f'verify_runs{{name="{it.name}"}}' not in metrics]
     assert not unwatched, f"the chart's verifier does not judge {unwatched}"
     # A period also includes the runs without records, such as those of the sidecars.
-    assert release.verdict("--since=1h") == ("complete", len(values)), podman.log("verifier")
+    verdict = release.verdict("--since=1h")
+    assert verdict == ("complete", len(values)), f"{verdict} for {len(values)} records: {podman.log('verifier')}"
 
     if only != "run":
         check_control(podman, release)

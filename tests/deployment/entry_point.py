@@ -110,10 +110,10 @@ def stop_without_relay(podman: Podman, release: Release) -> Service:
     """Stops a service whose workers use the library, under another name than that of `run`."""
     flags = ["--exit-only", "--set=name=wrapper"]
     service = Service(podman, "run-workers", "python", with_command(*COMMAND[:2], *flags, *COMMAND[2:]))
-    service.create()
 
+    # A kill during a request would make its client repeat the batch.
     release.kill_relay()
-    service.await_records()
+    service.create()
     podman.run("kill", "--signal=TERM", service.name)
     release.start_relay()
 
@@ -165,4 +165,4 @@ def judge(servers: list[Server], workers: Service, release: Release) -> None:
     lost = set(workers.accepted()) - set(stored)
     verdict = release.verdict("--name", workers.name)
     print(f"{workers.name:28} lost {len(lost)} of {len(workers.accepted())}; {verdict[0]}")
-    assert not lost and verdict == ("complete", len(set(stored)))
+    assert not lost and verdict == ("complete", len(stored)), verdict
