@@ -89,7 +89,7 @@ impl Logger {
     ) -> Ending {
         let sends_types = AdapterApi::of(client).options().sends_types;
         let format = Format { sends_types, ..format.clone() };
-        let parser = |stream: &_| PipeParser::new(*stream, format.clone(), text_bytes_max);
+        let parser = |&stream| PipeParser::new(stream, format.clone(), text_bytes_max);
         let mut parsers = Vec::from_iter(self.streams.iter().map(parser));
         let emit = &|severity, body: Structured<'_>| send(client, severity, body);
 
