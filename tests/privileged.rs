@@ -1,10 +1,12 @@
-//! Tests that need root to change the user or the owner of a file.
+//! Tests that need root to change the user or the owner of a file, or for a PID namespace.
 
 #![allow(unsafe_code, reason = "the standard library has no setuid")]
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 #[path = "privileged/daemons.rs"]
 mod daemons;
+#[path = "privileged/process_one.rs"]
+mod process_one;
 mod support;
 
 use std::os::unix::fs::{MetadataExt, PermissionsExt};

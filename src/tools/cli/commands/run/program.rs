@@ -1,12 +1,13 @@
 //! Starts the program, forwards signals to it, and waits for its end.
 //!
 //! The program stays in the caller's process group. A terminal, a shell's job control and a signal
-//! to that group thus reach it and its children as they would without this command.
+//! to that group thus reach it and its children as they would without this command. In a container
+//! without a terminal, there is no such caller, and the program gets a group of its own.
 
 use std::fs::File;
 use std::io;
 use std::os::unix::fs::OpenOptionsExt;
-use std::os::unix::process::ExitStatusExt;
+use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::process::Command;
 use std::time::Duration;
 
@@ -36,14 +37,19 @@ pub(super) struct Program {
 }
 
 /// Must be called by the main thread, which then also waits.
-pub(super) fn start(command: Command, signals: Inherited, clock: Clock) -> io::Result<Program> {
+pub(super) fn start(mut command: Command, signals: Inherited, clock: Clock) -> io::Result<Program> {
+    // Nothing shows whether a signal was sent to the group, in which case the program has it
+    // already. Job control needs both processes in the group, though.
+    let may_separate = !has_terminal();
+    if may_separate && is_process_one() {
+        command.process_group(0);
+    }
+
     let started_at = clock.moment();
     let pid = child::spawn(command, signals)?;
     child::release_inherited_descriptors();
 
-    // Nothing shows whether a signal was sent to the group, in which case the program has it
-    // already. Job control needs this process in the group, though.
-    if !has_terminal() {
+    if may_separate && !is_process_one() {
         child::leave_group();
     }
     Ok(Program { pid, clock, started_at, is_suspended: false, suspension: None })
@@ -93,8 +99,9 @@ impl Program {
     /// Returns whether the program would have got `signal` in our place, but has not.
     fn lacks(&self, Signal { number, sender }: Signal) -> bool {
         if let Some(sender) = sender {
-            // The program has signalled its own group, or its parent.
-            return sender != self.pid;
+            // The program may have signalled its own group or its parent. But by signalling process
+            // 1, it means to stop the container.
+            return sender != self.pid || (is_process_one() && !child::shares_group(self.pid));
         }
 
         match number {
