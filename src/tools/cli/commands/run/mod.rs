@@ -106,7 +106,14 @@ fn supervise(arguments: &Arguments, inherited: Inherited) -> Result<Status, Box<
         }
     };
 
-    events.wait_while(Some(PIPES_TIMEOUT), |events| events.copiers_ended < copiers.len());
+    // A child such as `tee` may still have the program's last lines.
+    let is_copying = |events: &Events| events.copiers_ended < copiers.len();
+    events.wait_while(Some(PIPES_TIMEOUT), is_copying);
+    if is_process_one() {
+        program::kill_others(&mut events);
+        events.wait_while(Some(PIPES_TIMEOUT), is_copying);
+    }
+
     queue.lift_limit();
     for copier in &mut copiers {
         ending.is_output_open |= copier.stop();

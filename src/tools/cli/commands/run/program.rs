@@ -60,7 +60,7 @@ fn has_terminal() -> bool {
 }
 
 impl Program {
-    /// Waits for the program's end. As process 1, it then ends the container's other processes.
+    /// Waits for the program's end.
     pub(super) fn wait(mut self, events: &mut Events) -> Ending {
         loop {
             let Some(signal) = events.next(None) else { continue };
@@ -69,9 +69,6 @@ impl Program {
             }
 
             if let Some(ending) = self.reap(events) {
-                if is_process_one() {
-                    kill_others(events);
-                }
                 return ending;
             }
 
@@ -144,7 +141,7 @@ impl Program {
 
 /// Kills the other processes, as the kernel would at the end of process 1. Their rings become
 /// orphans, and their pipes end.
-fn kill_others(events: &mut Events) {
+pub(super) fn kill_others(events: &mut Events) {
     let _none_left = forwarding::send(child::ALL, SIGKILL);
 
     events.wait_while(Some(KILL_TIMEOUT), |_| {
