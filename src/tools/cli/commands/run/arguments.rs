@@ -24,7 +24,7 @@ const NAME_CHARS_MAX: usize = 64;
 #[command(override_usage = "logdrive run [OPTIONS] -- <PROGRAM> [ARGUMENT]...")]
 #[command(after_help = "Examples:
   logdrive run --to 'kafka://broker:9092/app?name=shop' -- java -jar shop.jar
-  logdrive run --exit-only --set name=shop -- python3 shop.py")]
+  LOGDRIVE_NAME=shop logdrive run --exit-only -- python3 shop.py")]
 pub(crate) struct Arguments {
     /// Destination, as SCHEME://HOST:PORT,.../TOPIC?OPTION=VALUE [default: $LOGDRIVE_URL].
     #[arg(long, value_name = "URL")]
