@@ -3,6 +3,7 @@
 import select
 import socket
 import subprocess
+import sys
 
 import pytest
 from conftest import PATIENCE_SECONDS, wait_until
@@ -81,6 +82,19 @@ def test_the_parent_waits_for_the_records_of_a_child_however_that_has_ended(prog
     receiver.start()
     job.communicate(timeout=PATIENCE_SECONDS)
     assert "task" in receiver.messages()
+
+
+def test_an_exit_does_not_wait_in_full_for_the_records_of_an_unrelated_job(programs, receiver):
+    url = receiver.url(name="shop", **{"close.deadline": "1h"})
+    source = "import logdrive, sys\nc = logdrive.Client(sys.argv[1])\nc.info('up')\nc.flush(50)\nprint(flush=True)\ninput()"
+    service = programs.start(source, url, stdin=subprocess.PIPE, stderr=subprocess.DEVNULL)
+    service.stdout.readline()
+    receiver.kill()
+
+    job = programs.write("import logdrive, os, sys\nc = logdrive.Client(sys.argv[1])\nc.info('job')\nos._exit(0)", "job.py")
+    subprocess.run(["sh", "-c", '"$@"; true', "sh", sys.executable, job, url], check=True)
+    service.communicate("\n", PATIENCE_SECONDS)
+    assert service.returncode == 0
 
 
 def test_a_child_waits_itself_if_its_parent_has_not_logged(programs, receiver):

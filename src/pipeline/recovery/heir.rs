@@ -4,7 +4,7 @@
 //! how long its exit will wait. It has threads, which adopt its descendants' slots, and a run that
 //! a verifier misses if it never ends.
 //!
-//! Each slot names the parent of its process. An ancestor thus knows which orphans to wait for,
+//! Each slot names the ancestors of its process. They thus know which orphans to wait for,
 //! whether they were left to it, given up or cut off by a kill.
 
 use std::cmp::Reverse;

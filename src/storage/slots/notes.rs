@@ -11,7 +11,7 @@
 //! | `discarded` | It has only a discarded backlog's loss reports, which any destination takes. |
 //! | `rings` | The client has not closed, and recovery has not read the arena. |
 //! | `persistent` | The slot is in `state.dir`, so it needs no backlog marker. |
-//! | `heir OWNER` | The process's parent, which waits for the records, as its ancestors do. |
+//! | `heir OWNER` | An ancestor of the process, whose end waits for the records. It may be repeated. |
 //! | `rereads` | The next run reads again all input that has not reached the spool. |
 //! | `pipes` | The input comes through pipes, whose content dies with the process. |
 //! | `pending START END` | Covers the spooled records neither delivered nor reported as lost. |
@@ -74,8 +74,8 @@ pub(crate) struct Notes {
     pub(super) has_open_rings: bool,
     /// Whether the rings and the spool are both in `state.dir`.
     pub(crate) is_persistent: bool,
-    /// The token of the process's parent. In 0.2.4, it may be a more distant ancestor.
-    pub(super) parent: Option<String>,
+    /// The tokens of the process's ancestors, nearest first.
+    pub(super) ancestors: Vec<String>,
     /// Whether the next run reads again all input that has not reached the spool.
     pub(super) rereads_input: bool,
     /// Whether the input comes through pipes, whose content dies with the process.
@@ -131,7 +131,7 @@ impl Notes {
             is_discarded: has(DISCARDED),
             has_open_rings: has(OPEN_RINGS) || is_unclosed,
             is_persistent: has(PERSISTENT),
-            parent: values(HEIR_PREFIX).next().map(str::to_owned),
+            ancestors: values(HEIR_PREFIX).map(str::to_owned).collect(),
             rereads_input: has(REREADS),
             reads_pipes: has(PIPES),
             pending: values(PENDING_PREFIX).find_map(parse_range).unwrap_or(0..0),
@@ -215,8 +215,8 @@ impl fmt::Display for Notes {
         if self.is_persistent {
             writeln!(f, "{PERSISTENT}")?;
         }
-        if let Some(parent) = &self.parent {
-            writeln!(f, "{HEIR_PREFIX}{parent}")?;
+        for ancestor in &self.ancestors {
+            writeln!(f, "{HEIR_PREFIX}{ancestor}")?;
         }
         if self.rereads_input {
             writeln!(f, "{REREADS}")?;

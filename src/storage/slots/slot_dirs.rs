@@ -26,6 +26,8 @@ use crate::sys::process;
 /// The maximum number of attempts to create a slot. Another process's cleanup can make an attempt
 /// fail.
 const CREATE_TRIES_MAX: u32 = 16;
+/// The number of a process's ancestors that wait for its records. Each costs a read in `/proc`.
+const ANCESTORS_MAX: usize = 6;
 
 /// The directories that hold the slots of one application name.
 #[derive(Clone, Debug)]
@@ -184,10 +186,10 @@ impl SlotDirs {
         let destination = self.searcher.adopter.as_ref().map(|adopter| adopter.destination());
         let mut slot_dirs = self.with_free_worker();
 
-        // It is noted now, because the process may be killed or never stop its pipeline.
+        // They are noted now, because the process may be killed or never stop its pipeline.
         let settings = self.notes.settings.as_deref();
         if settings.is_some_and(|it| !writer_settings::is_of_local_output(it)) {
-            slot_dirs.notes.parent = process::ancestors().next();
+            slot_dirs.notes.ancestors = process::ancestors().take(ANCESTORS_MAX).collect();
         }
         slot_dirs.create_for(destination)
     }

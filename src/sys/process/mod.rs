@@ -65,25 +65,7 @@ pub(crate) fn token_of(pid: u32) -> Option<String> {
 
 /// Returns the tokens of this process's parent, its parent and so on, as far as `/proc` shows them.
 pub(crate) fn ancestors() -> impl Iterator<Item = String> {
-    lineage(std::os::unix::process::parent_id())
-}
-
-/// Returns whether `token` identifies this process, or one that it has started directly or not.
-///
-/// Nothing shows the parent of a process that has ended, so any counts that started after this one.
-pub(crate) fn is_self_or_descendant(token: &str) -> bool {
-    let own = self::token();
-    if runs(token) {
-        return token == own || pid_in(token).into_iter().flat_map(lineage).any(|it| it == own);
-    }
-
-    let start = |token: &str| token.split(' ').nth(1)?.parse::<u64>().ok();
-    start(token) >= start(&own)
-}
-
-/// Returns the tokens of the process `pid` and of its ancestors. Each is read when it is needed.
-fn lineage(pid: u32) -> impl Iterator<Item = String> {
-    let mut next = pid;
+    let mut next = std::os::unix::process::parent_id();
     std::iter::from_fn(move || {
         let stat = Stat::of(next)?;
         next = stat.parent;
@@ -192,11 +174,8 @@ mod tests {
         child.stdout.as_mut().unwrap().read_exact(&mut [0]).unwrap();
         let token = token_of(child.id()).unwrap();
         assert!(runs(&token) && runs(&super::token()) && !runs("-"));
-        assert!(is_self_or_descendant(&token));
-        assert!(!ancestors().any(|it| is_self_or_descendant(&it)));
         child.kill().unwrap();
         child.wait().unwrap();
         assert!(!runs(&token));
-        assert!(is_self_or_descendant(&token) && !is_self_or_descendant("1 1 1 1"));
     }
 }

@@ -135,10 +135,8 @@ impl Inventory {
     pub(crate) fn has_inherited_slot(&self) -> bool {
         let own = process::token();
         let is_left = |slot: &&Entry| !slot.is_locked() || slot.owner() == Some(&own);
-        self.at_home().filter(is_left).any(|slot| {
-            let parent = slot.slot_notes().parent.as_deref();
-            parent.is_some_and(process::is_self_or_descendant) && self.is_ours(slot)
-        })
+        let mut left = self.at_home().filter(is_left);
+        left.any(|slot| slot.slot_notes().ancestors.contains(&own) && self.is_ours(slot))
     }
 
     /// Lists the orphans by location and instance, except those that are the concern of another
