@@ -11,7 +11,7 @@
 //! | `discarded` | It has only a discarded backlog's loss reports, which any destination takes. |
 //! | `rings` | The client has not closed, and recovery has not read the arena. |
 //! | `persistent` | The slot is in `state.dir`, so it needs no backlog marker. |
-//! | `heir OWNER` | An ancestor of the process, whose end waits for the records. It may be repeated. |
+//! | `heir OWNER` | An ancestor, whose end waits for the records. It may be repeated. |
 //! | `rereads` | The next run reads again all input that has not reached the spool. |
 //! | `pipes` | The input comes through pipes, whose content dies with the process. |
 //! | `pending START END` | Covers the spooled records neither delivered nor reported as lost. |
