@@ -1,9 +1,8 @@
 //! Which truncations are a pause, and which files are read at each write.
 
-use std::time::Instant;
-
 use super::pauses::is_doubted;
 use super::*;
+use crate::primitives::clock::Clock;
 
 /// A running source that has shipped `text` from `app.log`.
 fn following(text: &str) -> Rig {
@@ -199,8 +198,9 @@ fn a_write_wakes_the_thread_of_the_source() {
     let mut rig = following("first\n");
     std::thread::park_timeout(Duration::ZERO);
 
-    let start = Instant::now();
+    let clock = Clock::start();
+    let start = clock.moment();
     rig.append("app.log", "second\n");
     std::thread::park_timeout(TIMEOUT);
-    assert!(start.elapsed() < TIMEOUT);
+    assert!(clock.moment().since(start) < TIMEOUT);
 }
