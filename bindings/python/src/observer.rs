@@ -30,6 +30,7 @@ pub(crate) struct Observer {
 #[derive(FromPyObject)]
 struct Shortcut {
     outputs: Py<PyDict>,
+    sys_variables: Py<PyDict>,
     of_handler: Methods,
     formatter_class: Py<PyAny>,
     formatter_methods: Vec<Py<PyString>>,
@@ -44,6 +45,8 @@ impl Shortcut {
         let py = handler.py();
         self.outputs.bind(py).contains(handler.get_type()).ok()?.then_some(())?;
         record.getattr(intern!(py, "exc_info")).ok()?.is_none().then_some(())?;
+        let has_failed = self.sys_variables.bind(py).contains(intern!(py, "last_value")).ok()?;
+        (!has_failed).then_some(())?;
 
         let handler = Object::of(handler.clone()).ok()?;
         self.of_handler.check(&handler).ok()?;

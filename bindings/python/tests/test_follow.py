@@ -363,3 +363,60 @@ def test_a_silent_parent_delivers_for_its_pool(programs, receiver, method):
     """
     run(programs, source, method, PYTHON_LOGDRIVE_URL=receiver.url(name="shop").replace("linger=1ms", "linger=10s"))
     assert sorted(receiver.messages()) == ["first", "second"]
+
+
+def crash(programs, receiver, before, after, place):
+    """Returns the records that follow the first two, after which records take the shortcut."""
+    source = f"""
+        import atexit, logging, sys, threading, logdrive
+        def fail():
+            raise KeyError("{SECRET}")
+        {before}
+        logdrive.follow(sys.argv[1])
+        {after}
+        logging.error("first"), logging.error("second")
+        {"fail()" if place == "sys" else "threading.Thread(target=fail).start()"}
+    """
+    run(programs, source, receiver.url())
+    return [it for it in receiver.records() if it["value"] not in ("first", "second")]
+
+
+HOOKS = [("sys", True), ("sys", False), ("threading", True)]
+
+
+@pytest.mark.parametrize(("place", "is_earlier"), HOOKS)
+def test_a_hook_that_may_mask_hides_the_message(programs, receiver, place, is_earlier):
+    hook = f"{place}.excepthook = lambda *error: print('****')"
+    [record] = crash(programs, receiver, hook * is_earlier, hook * (not is_earlier), place)
+    assert record["attributes"]["exception.type"] == "builtins.KeyError" and SECRET not in repr(record)
+    assert record["attributes"]["exception.stacktrace"].endswith("line 4, in fail\nKeyError")
+
+
+@pytest.mark.parametrize(("place", "is_earlier"), HOOKS)
+def test_a_record_of_the_hook_stands_for_the_exception(programs, receiver, place, is_earlier):
+    hook = f"{place}.excepthook = lambda *error: logging.critical('died')"
+    records = crash(programs, receiver, hook * is_earlier, hook * (not is_earlier), place)
+    assert [it["value"] for it in records] == ["died"]
+
+
+def test_a_record_of_an_exit_handler_does_not(programs, receiver):
+    after = "sys.excepthook = lambda *error: None; atexit.register(logging.error, 'stopping')"
+    assert sorted(it["value"] for it in crash(programs, receiver, "", after, "sys")) == ["stopping", "uncaught exception"]
+
+
+SENTRY = "sys.excepthook = eval('lambda old_excepthook: lambda *it: old_excepthook(*it)', {'__name__': 'sentry_sdk.hook'})"
+
+
+@pytest.mark.parametrize(
+    ("before", "after", "is_shown"),
+    [
+        ("", "", True),
+        ("", "sys.excepthook = lambda *error, earlier=sys.excepthook: earlier(*error)", True),
+        ("", "sys.excepthook = eval('lambda *error: None', {'__name__': 'rich.traceback'})", True),
+        (f"{SENTRY}(sys.excepthook)", "", True),
+        (f"{SENTRY}(lambda *error: None)", "", False),
+    ],
+)
+def test_the_message_is_sent_if_it_is_printed_plainly(programs, receiver, before, after, is_shown):
+    [record] = crash(programs, receiver, before, after, "sys")
+    assert (SECRET in repr(record)) == is_shown

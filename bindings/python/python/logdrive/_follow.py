@@ -52,8 +52,9 @@ def follow(url: str | None = None, **options: Any) -> Follower:
     A record is left to a `Handler` that sends it to the same address, spelled alike. The handlers of
     Sentry, OpenTelemetry, pytest and Django's error mail count only on a logger that reaches no other.
 
-    Uncaught exceptions are sent as FATAL, unless the program's own hook logs them. Those of threads
-    are not sent if a later `threading.excepthook` does not call the earlier one.
+    Uncaught exceptions are sent as FATAL, unless the program's own hook logs a record. Such a hook may
+    mask the message, so only the type and frames are sent, unless it calls the hook that `follow` has set.
+    Those of threads are not sent if a later `threading.excepthook` does not call the earlier one.
     """
     current = _observing.follower
     if current is not None and (url, options) in ((None, {}), (current._url, current._options)):
@@ -205,7 +206,7 @@ def _start(follower: Follower) -> None:
         return
 
     _has_process_hooks = True
-    _uncaught.install(_send_uncaught)
+    _uncaught.install(_send_uncaught, _observing.withdraw_shortcut)
 
     # A parent delivers what its children leave only if it has a client, even if it never logs.
     atexit.register(_open_for_pool)

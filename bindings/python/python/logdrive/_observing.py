@@ -40,6 +40,8 @@ class Shortcut:
 
     def __init__(self) -> None:
         self.outputs = _outputs
+        # It has `last_value` before Python calls `sys.excepthook`, whose records `_begin` must see.
+        self.sys_variables = vars(sys)
         # What must be unchanged in the handler and its formatter.
         self.of_handler = [("format", _FORMAT)]
         self.formatter_class = Formatter
@@ -77,6 +79,11 @@ def expect_our_handlers() -> None:
     _outputs.clear()
 
 
+def withdraw_shortcut() -> None:
+    """Has the next records pass through `_begin`."""
+    _outputs.clear()
+
+
 def _begin(handler: Any, record: LogRecord) -> _Finish | None:
     """Returns None if the handler is to be skipped."""
     try:
@@ -86,6 +93,8 @@ def _begin(handler: Any, record: LogRecord) -> _Finish | None:
             _uncaught.note_logged(record.exc_info[1])
 
         role = _roles.of(handler)
+        if role is not TOOL:
+            _uncaught.note_record()
         if role is FORWARDER:
             return _begin_forwarding(handler, record)
         if role is OURS and _is_sent_by(handler, record):
@@ -118,7 +127,7 @@ def _offer_shortcut(kind: type) -> None:
         _outputs[kind] = current._output
 
     # Another thread may have cleared the table meanwhile.
-    if follower is not current or _has_our_handlers:
+    if follower is not current or _has_our_handlers or _uncaught.in_own_hook:
         _outputs.clear()
 
 
