@@ -56,6 +56,11 @@ impl Shortcut {
         }
 
         formatter.get_type().is(&self.formatter_class).then_some(())?;
+        let format = formatter.getattr(intern!(py, "_fmt")).ok()?;
+        let is_shown = format.contains(intern!(py, "%(message)")).ok()?
+            || format.contains(intern!(py, "{message}")).ok()?;
+        is_shown.then_some(())?;
+
         let attributes = Object::of(formatter).ok()?.attributes;
         let is_patched = |name: &Py<PyString>| attributes.contains(name).unwrap_or(true);
         (!self.formatter_methods.iter().any(is_patched)).then_some(())

@@ -108,7 +108,13 @@ def mask_by_replacement(handler):
     handler.addFilter(lambda record: logging.makeLogRecord({**vars(record), "args": ("****",)}))
 
 
+def mask_by_field(handler):
+    handler.addFilter(lambda record: setattr(record, "safe_message", record.getMessage().replace(SECRET, "****")) or True)
+    handler.setFormatter(logging.Formatter("%(safe_message)s"))
+
+
 MASKS = {
+    "field": mask_by_field,
     "formatter": lambda handler: handler.setFormatter(Masking()),
     "filter": mask_by_filter,
     "handler's method": lambda handler: setattr(handler, "format", Masking().format),

@@ -45,9 +45,10 @@ def follow(url: str | None = None, **options: Any) -> Follower:
     with other arguments replaces the first, and warns if it names another destination.
 
     The first handler that accepts a record decides what is sent, after its filters. With a plain
-    `logging.Formatter`, that is the message with its extras and exception. Any other formatter may
-    hide data, so its line is the message, and `extras=True` is needed for the extras. What a handler
-    changes in its `emit` or its stream is not seen, nor is a `handle` that replaces the standard one.
+    `logging.Formatter`, that is the message with its extras and exception. Any other formatter, or
+    a format without `message`, may hide data, so its line is the message, and `extras=True` is needed
+    for the extras. What a handler changes in its `emit` or its stream is not seen, nor is a `handle`
+    that replaces the standard one.
 
     A record is left to a `Handler` that sends it to the same address, spelled alike. The handlers of
     Sentry, OpenTelemetry, pytest and Django's error mail count only on a logger that reaches no other.

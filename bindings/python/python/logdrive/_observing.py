@@ -6,6 +6,7 @@
 from __future__ import annotations
 
 import logging
+import re
 import sys
 from collections.abc import Callable
 from functools import partial
@@ -25,6 +26,7 @@ if TYPE_CHECKING:
 
 _FORMAT = _originals.known(logging.Handler, "format")
 _lacks_methods = frozenset(_originals.FORMATTER_METHODS).isdisjoint
+_find_message = re.compile(r"%\(message\)|[{$]message\b").search
 
 follower: Follower | None = None
 # Our replacement of `Handler.handle` and the method that it calls, while it is installed.
@@ -108,10 +110,7 @@ def _begin(handler: Any, record: LogRecord) -> _Finish | None:
         if role is OURS and (handler._redacts or _originals.has_custom_format(handler)):
             return partial(_send, line_of=lambda it: handler._redacted_line(_formatting.copied(it), handler.format))
 
-        # The follower's handler notices a patch of the class `Formatter` itself.
-        formatter = handler.formatter
-        is_standard = formatter is None or (type(formatter) is Formatter and _lacks_methods(vars(formatter)))
-        if is_standard and getattr(handler.format, "__func__", None) is _FORMAT:
+        if _shows_message(handler):
             if role is WRITER and not _has_our_handlers:
                 _offer_shortcut(type(handler))
             return _send
@@ -119,6 +118,18 @@ def _begin(handler: Any, record: LogRecord) -> _Finish | None:
     except Exception:
         # The handler or the record is unusual, so only its own line is known to be safe.
         return partial(_send, line_of=lambda it: handler.format(_formatting.copied(it)))
+
+
+def _shows_message(handler: Any) -> bool:
+    """Returns whether a handler's line has the message and the exception as they are."""
+    if getattr(handler.format, "__func__", None) is not _FORMAT:
+        return False
+
+    # The follower's handler notices a patch of the class `Formatter` itself.
+    formatter = handler.formatter
+    if formatter is None:
+        return True
+    return type(formatter) is Formatter and _lacks_methods(vars(formatter)) and bool(_find_message(formatter._fmt or ""))
 
 
 def _offer_shortcut(kind: type) -> None:
