@@ -96,6 +96,16 @@ def test_the_table_of_sent_records_is_bounded(follower, log):
     assert len(texts(follower)) == 1000 and len(logdrive._sent.records) < 600
 
 
+def test_it_is_bounded_beside_the_table_of_contexts(follower, monkeypatch):
+    monkeypatch.setitem(logdrive._creation._readers, "request", lambda: "4711")
+    handler = console()
+    for _ in range(2000):
+        record = logging.makeLogRecord({"name": "shop", "levelno": logging.INFO})
+        logdrive._creation._store(record.relativeCreated)
+        handler.handle(record)
+    assert len(logdrive._sent.records) < 600 and len(logdrive._creation._contexts) < 600
+
+
 def mask_by_filter(handler):
     def mask(record):
         record.msg, record.args = record.getMessage().replace(SECRET, "****"), None

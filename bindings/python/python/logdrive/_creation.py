@@ -24,6 +24,8 @@ _readers: dict[str, Callable[[], Any]] = {}
 # By the `id` of a record's `float`: that object, and the readers' values.
 _contexts: dict[int, tuple[float, dict[str, Any]]] = {}
 _clean_at = _GROWTH_MIN
+# All tables with such keys. The reference that one of them holds does not mean that the record exists.
+tables: list[dict[int, Any]] = [_contexts]
 # The record factory that was last seen to call ours: that one itself, or a wrapper of it.
 _capturing: _Factory | None = None
 # Our record factory, if it wraps `LogRecord` itself. Calls without a record skip that one.
@@ -80,7 +82,9 @@ def remove_dead(table: dict[int, Any]) -> int:
     count = sys.getrefcount
     unshared = (float(len(table)),)
     references_min = count(unshared[0])
+    others = [it for it in tables if it and it is not table]
     for number in list(table):
-        if count(table.get(number, unshared)[0]) <= references_min:
+        shared = sum(number in it for it in others) if others else 0
+        if count(table.get(number, unshared)[0]) <= references_min + shared:
             table.pop(number, None)
     return max(2 * len(table), _GROWTH_MIN)

@@ -12,6 +12,7 @@ from logdrive import _creation
 
 # By the `id` of a record's key: that key, the `id` of the first handler, and the message.
 records: dict[int, tuple[object, int, object]] = {}
+_creation.tables.append(records)
 _clean_at = 0
 # Stands for any `logdrive.Handler` with the address of the follower.
 _OF_HANDLER = object()
