@@ -5,6 +5,7 @@ import io
 import itertools
 import logging
 import logging.handlers
+import multiprocessing
 import os
 import queue
 import subprocess
@@ -215,6 +216,20 @@ def test_a_queue_doubles_nothing(follower, log, is_queue_first):
     listener.start()
     listener.stop()
     assert sorted(map(int, texts(follower))) == list(range(600))
+
+
+@pytest.mark.parametrize("kind", [queue.Queue, multiprocessing.Queue])
+def test_the_formatter_of_a_queue_hides_extras(follower, log, kind, monkeypatch):
+    # Other tests expect the shortcut.
+    monkeypatch.setattr(logdrive._queued, "times", {})
+    handler = console()
+    handler.handle(logging.makeLogRecord({"name": "shop", "levelno": logging.INFO, "msg": "first"}))
+    log.addHandler(queued := logging.handlers.QueueHandler(kind()))
+    queued.setFormatter(Masking("%(message)s %(card)s"))
+    log.info("paid", extra={"card": SECRET})
+    handler.handle(queued.queue.get(timeout=PATIENCE_SECONDS))
+    _, record = follower.client.take_records()
+    assert record.text == "paid ****" and SECRET not in repr(record)
 
 
 @pytest.mark.parametrize("place", ["first", "last", "behind a buffer", "closed", "at a higher level"])

@@ -12,7 +12,7 @@ from collections.abc import Callable
 from functools import partial
 from logging import Formatter, Logger, LogRecord, root
 
-from logdrive import _formatting, _native, _originals, _roles, _sent, _uncaught
+from logdrive import _formatting, _native, _originals, _queued, _roles, _sent, _uncaught
 from logdrive._roles import FORWARDER, OURS, TOOL, WRITER
 
 TYPE_CHECKING = False
@@ -138,7 +138,7 @@ def _offer_shortcut(kind: type) -> None:
         _outputs[kind] = current._output
 
     # Another thread may have cleared the table meanwhile.
-    if follower is not current or _has_our_handlers or _uncaught.in_own_hook:
+    if follower is not current or _has_our_handlers or _uncaught.in_own_hook or _queued.times:
         _outputs.clear()
 
 
@@ -160,7 +160,9 @@ def _send(handler: Any, record: LogRecord, accepted: Any, line_of: Callable[[Log
     try:
         if not _sent.claim(handler, record):
             return
-        if line_of is None:
+        if line_of is None and id(record.relativeCreated) in _queued.times:
+            output.send_line(written, lambda it: _originals.default_formatter().format(_formatting.copied(it)))
+        elif line_of is None:
             output.handle(written)
         else:
             output.send_line(written, line_of)
@@ -200,19 +202,36 @@ def _handlers_beside(handler: Any, record: LogRecord, level: int | None = None) 
 
 
 def _begin_forwarding(handler: Any, record: LogRecord) -> _Finish:
-    """Keeps the follower of another process from sending a record that this process sends."""
+    """Tells the follower behind a queue if this process sends the record, or if the formatter may mask it."""
+    time = record.relativeCreated
+    may_mask = hasattr(handler, "prepare") and not _shows_message(handler)
+    if may_mask:
+        _note_masked(time)
+
     # Only there is the other process sure to have logdrive, which unpickles the mark.
     if not type(getattr(handler, "queue", None)).__module__.startswith("multiprocessing."):
         return _ignore
 
     others = _handlers_beside(handler, record)
     is_certain = any((_roles.of(it) is WRITER and not it.filters) or _is_sent_by(it, record) for it in others)
-    if not is_certain and not _sent.has(record):
-        return _ignore
-
-    time = record.relativeCreated
-    record.relativeCreated = _sent.MarkedTime(time)
+    if is_certain or _sent.has(record):
+        record.relativeCreated = _sent.MarkedTime(time)
+    elif may_mask:
+        record.relativeCreated = _MaskedTime(time)
     return lambda *_: setattr(record, "relativeCreated", time)
+
+
+def _note_masked(time: float) -> float:
+    _queued.note(time)
+    withdraw_shortcut()
+    return time
+
+
+class _MaskedTime(float):
+    """A `relativeCreated` that tells the process which unpickles it that a formatter may have masked its record."""
+
+    def __reduce__(self) -> tuple[Callable[[float], float], tuple[float]]:
+        return _note_masked, (float(self),)
 
 
 class _Lines:
