@@ -22,6 +22,11 @@ def configure(*names):
 def console():
     return logging.StreamHandler(sys.stdout)
 
+class Slotted:
+    __slots__ = ()
+    level = 0
+    handle = id
+
 def apart(handler):
     logger = logging.getLogger("access")
     logger.propagate = False
@@ -37,6 +42,7 @@ LOSING = {
     "configure('console', 'server'); root.handlers = []; root.addHandler(console())": DISPLACED,
     "add(); root.handlers.clear(); root.addHandler(console())": DISPLACED,
     "add(); apart(console()).info('GET /')": BYPASSED,
+    "root.addHandler(Slotted()); add(); configure('console')": DISPLACED,
 }
 CORRECT = [
     "ours = add(); root.info('first'); root.removeHandler(ours); ours.close(); root.handlers = [console()]",

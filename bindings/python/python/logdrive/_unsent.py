@@ -10,6 +10,7 @@ import collections
 import contextlib
 import sys
 import weakref
+from collections.abc import Callable
 from logging import CRITICAL, Logger, root
 
 from logdrive import _observing, _roles, _temporary, _warnings
@@ -37,7 +38,7 @@ class _Watch:
     def __init__(self, handler: Any, is_configured: bool) -> None:
         self.handler = weakref.ref(handler)
         # Each logger that has had the handler, with the other handlers that got its records then.
-        self._homes: dict[Logger, list[weakref.ref[Any]]] = {}
+        self._homes: dict[Logger, list[Callable[[], Any]]] = {}
         # Celery assigns a new list, perhaps before any look. The old one still shows the handler.
         self._root_handlers: list[Any] = root.handlers
         # While the handler is unused, the root logger's handlers at its creation. A configuration may
@@ -81,9 +82,11 @@ class _Watch:
 def watch(handler: Any, is_configured: bool) -> None:
     """Watches a new handler if it has a server. `is_configured` says that `logging.config` has created it."""
     global _polls
-    if _has_server(handler) and handler.target._warns:
-        _watches.append(_Watch(handler, is_configured))
-        _polls = 0
+    # Any object can be among a logger's handlers.
+    with contextlib.suppress(Exception):
+        if _has_server(handler) and handler.target._warns:
+            _watches.append(_Watch(handler, is_configured))
+            _polls = 0
 
 
 def note_use(handler: Any, is_forced_off: bool = False) -> None:
@@ -101,10 +104,11 @@ def note_use(handler: Any, is_forced_off: bool = False) -> None:
 def forget(handler: Any) -> None:
     """Stops watching a handler that the program has closed, and those that it may have replaced."""
     for watched in list(_watches):
-        other = watched.handler()
-        is_predecessor = other is None or getattr(other.target, "closed", False)
-        if other is handler or (is_predecessor and _has_server(handler)):
-            with contextlib.suppress(ValueError):
+        # Another thread may have removed it, or a test may have replaced a handler's target.
+        with contextlib.suppress(Exception):
+            other = watched.handler()
+            is_predecessor = other is None or getattr(other.target, "closed", False)
+            if other is handler or (is_predecessor and _has_server(handler)):
                 _watches.remove(watched)
 
 
@@ -203,8 +207,16 @@ def _has_server(handler: Any) -> bool:
     return bool(target._has_outputs and not (is_local or target._is_console or target._writes_only_lines))
 
 
-def _references(logger: Logger) -> list[weakref.ref[Any]]:
-    return [weakref.ref(it) for it in _roles.handlers_of(logger, CRITICAL)]
+def _references(logger: Logger) -> list[Callable[[], Any]]:
+    return [_reference(it) for it in _roles.handlers_of(logger, CRITICAL)]
+
+
+def _reference(handler: Any) -> Callable[[], Any]:
+    try:
+        return weakref.ref(handler)
+    except TypeError:
+        # Its class has `__slots__`.
+        return lambda: handler
 
 
 def _watches_of(handler: Any) -> list[_Watch]:
