@@ -361,7 +361,7 @@ class Handler(_native.RecordHandler, logging.Handler):
         """
         is_forced_off = _is_called_by("logging", "basicConfig")
         if is_forced_off or _is_called_by("logging", "shutdown"):
-            _unsent.note_use(self, is_forced_off)
+            _unsent.note_use(self, is_closing=True, is_forced_off=is_forced_off)
         else:
             _unsent.forget(self)
 

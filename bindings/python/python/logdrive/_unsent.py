@@ -45,10 +45,16 @@ class _Watch:
         # define a handler that it does not use.
         self._first_handlers = [] if is_configured else _references(root)
 
-    def look(self) -> None:
-        """Notes the loggers that have the handler now."""
+    def look_nearby(self, may_search: bool) -> None:
+        """Looks at the root logger and the known ones. There may be too many others to search for each handler."""
+        self.look([root, *self._homes])
+        if may_search and not self._homes:
+            self.look(_temporary.loggers())
+
+    def look(self, loggers: list[Logger]) -> None:
+        """Notes which of these loggers have the handler now."""
         handler = self.handler()
-        for logger in _temporary.loggers():
+        for logger in loggers:
             if handler in logger.handlers:
                 self._homes[logger] = _references(logger)
 
@@ -89,13 +95,13 @@ def watch(handler: Any, is_configured: bool) -> None:
             _polls = 0
 
 
-def note_use(handler: Any, is_forced_off: bool = False) -> None:
+def note_use(handler: Any, is_closing: bool = False, is_forced_off: bool = False) -> None:
     """Notes where a handler is. `is_forced_off` says that `basicConfig(force=True)` has just removed it."""
     global _polls
     for watched in _watches_of(handler):
         # A test may have put mocks among the loggers.
         with contextlib.suppress(Exception):
-            watched.look()
+            watched.look_nearby(may_search=is_closing)
         if is_forced_off:
             watched.note_removal_from_root()
         _polls = 0
@@ -143,14 +149,15 @@ def _problems(is_exit: bool) -> dict[str, str]:
 
     # A test may have put mocks among the loggers.
     with contextlib.suppress(Exception):
-        if names := _displacing_loggers(is_exit):
+        loggers = _temporary.loggers()
+        if names := _displacing_loggers([it for it in loggers if it.handlers], is_exit):
             problems["displaced"] = f"the records of {_listed(names)} are not sent, because a later set-up has removed logdrive.Handler"
-        if names := _bypassing_loggers():
+        if names := _bypassing_loggers(loggers):
             problems["bypassed"] = f"the records of {_listed(names)} are not sent, because they do not propagate to logdrive.Handler"
     return problems
 
 
-def _displacing_loggers(is_exit: bool) -> list[str]:
+def _displacing_loggers(loggers: list[Logger], is_exit: bool) -> list[str]:
     names = []
     for watched in list(_watches):
         # Held, because `look` may drop the last reference.
@@ -160,21 +167,24 @@ def _displacing_loggers(is_exit: bool) -> list[str]:
             forget(handler)
             continue
 
-        watched.look()
+        watched.look(loggers)
         if is_exit:
             watched.presume_root()
         names += watched.lost_loggers()
     return names
 
 
-def _bypassing_loggers() -> list[str]:
+def _bypassing_loggers(loggers: list[Logger]) -> list[str]:
     """Returns the loggers that have written to a console past the root logger's handler."""
     levels = [max(it.level, it.target._level * 10) for it in _roles.handlers_of(root, CRITICAL) if _has_server(it)]
     if not levels:
         return []
 
     names = []
-    for logger in _temporary.loggers():
+    for logger in loggers:
+        if logger.propagate and logger.parent is root:
+            continue
+
         # The cache of `isEnabledFor` has the levels of the logger's calls.
         used = [level for level, is_enabled in list(vars(logger).get("_cache", {}).items()) if is_enabled]
         if not used or max(used) < min(levels):
