@@ -93,3 +93,9 @@ logdrive._unsent.check_at_exit()
 print(lists.count(threading.main_thread()))
 """
     assert programs.run(source, receiver.url()).splitlines()[-1] == "1"
+
+
+def test_a_file_with_the_descriptor_of_standard_error_gets_no_warning(programs, receiver, tmp_path):
+    source = f"{START}os.close(2)\ndata = open(sys.argv[2], 'w')\nassert data.fileno() == 2\nadd(); apart(console()).info('GET /')"
+    programs.run(source, receiver.url(), str(tmp_path / "data"))
+    assert (tmp_path / "data").read_text() == ""

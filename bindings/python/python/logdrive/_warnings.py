@@ -94,7 +94,8 @@ def write_to_real_stderr(text: str) -> None:
     with contextlib.suppress(OSError, ValueError):
         if real is None and sys.stderr is not None:
             print(text, file=sys.stderr)
-        elif real is not None and not _is_full(real):
+        # Python's files are not inheritable. One of them gets the descriptor if the program has closed it.
+        elif real is not None and os.get_inheritable(real) and not _is_full(real):
             # Unbuffered, because Python exits with status 120 if it cannot flush the stream.
             os.write(real, f"{text}\n".encode(errors="backslashreplace"))
 
