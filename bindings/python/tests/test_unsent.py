@@ -52,6 +52,7 @@ CORRECT = [
     "configure('console')",
     "ours = add(); root.info('first'); root.handlers = [console(), logging.handlers.MemoryHandler(1, target=ours)]",
     "add(); apart(logging.FileHandler(os.devnull)).info('audited')",
+    "import io; add(); apart(logging.StreamHandler(io.StringIO())).info('reported')",
     "add(); apart(console()).debug('disabled')",
     "ours = add(); apart(console()); apart(ours).info('GET /')",
     "add(level='ERROR'); apart(console()).info('GET /')",

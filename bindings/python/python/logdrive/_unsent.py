@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import collections
 import contextlib
+import io
 import sys
 import weakref
 from collections.abc import Callable
@@ -200,7 +201,9 @@ def _is_console(handler: Any) -> bool:
     """A logger with a file of its own, such as an audit log, is kept apart on purpose."""
     names = {base.__name__ for base in type(handler).__mro__}
     is_stream = bool(names & {"StreamHandler", "RichHandler"}) and "FileHandler" not in names
-    return is_stream and _roles.of(handler) is _roles.WRITER
+    stream = getattr(handler, "stream", None)
+    is_in_memory = isinstance(getattr(stream, "buffer", stream), (io.StringIO, io.BytesIO))
+    return is_stream and not is_in_memory and _roles.of(handler) is _roles.WRITER
 
 
 def _may_send(handlers: list[Any]) -> bool:
