@@ -451,3 +451,18 @@ SENTRY = "sys.excepthook = eval('lambda old_excepthook: lambda *it: old_exceptho
 def test_the_message_is_sent_if_it_is_printed_plainly(programs, receiver, before, after, is_shown):
     [record] = crash(programs, receiver, before, after, "sys")
     assert (SECRET in repr(record)) == is_shown
+
+
+@pytest.mark.parametrize("method", ["fork", "spawn", "forkserver"])
+def test_the_exception_of_a_child_is_sent(programs, receiver, method):
+    source = """
+        import multiprocessing, sys
+        if __name__ == "__main__":
+            for target in (int, sys.exit):
+                child = multiprocessing.get_context(sys.argv[1]).Process(target=target, args=["sku"])
+                child.start()
+                child.join()
+    """
+    ended = run(programs, source, method, PYTHON_LOGDRIVE_URL=receiver.url(name="shop"))
+    assert [it["attributes"]["exception.type"] for it in receiver.records()] == ["builtins.ValueError"]
+    assert "ValueError" in ended.stderr and ("_uncaught.py" not in ended.stderr or sys.version_info < (3, 11))

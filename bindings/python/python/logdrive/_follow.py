@@ -56,6 +56,7 @@ def follow(url: str | None = None, **options: Any) -> Follower:
     Uncaught exceptions are sent as FATAL, unless the program's own hook logs a record. Such a hook may
     mask the message, so only the type and frames are sent, unless it calls the hook that `follow` has set.
     Those of threads are not sent if a later `threading.excepthook` does not call the earlier one.
+    Nor are those of greenlets, `atexit`, `__del__`, or a `Process` that calls `follow` only in its `run`.
     """
     current = _observing.follower
     if current is not None and (url, options) in ((None, {}), (current._url, current._options)):

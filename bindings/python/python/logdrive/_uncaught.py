@@ -3,12 +3,18 @@
 from __future__ import annotations
 
 import atexit
+import importlib
 import logging
+import os
 import sys
 import threading
 import traceback
 from collections.abc import Callable
 from types import FunctionType, TracebackType
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from typing import Any
 
 # These hooks print an exception as it is, or pass it on to the hook in one of these variables.
 _PLAIN_PACKAGES = ("apport_python_hook", "exceptiongroup", "logdrive", "rich", "sentry_sdk", "typer")
@@ -20,6 +26,7 @@ _unlogged: set[int] = set()
 in_own_hook: dict[int, BaseException] = {}
 # The exception that is ending the main thread, once it has been logged.
 _logged_last: BaseException | None = None
+_has_multiprocessing_hook = False
 
 
 def install(send: Callable[[logging.LogRecord], None], observe_all: Callable[[], None]) -> None:
@@ -62,6 +69,43 @@ def install(send: Callable[[logging.LogRecord], None], observe_all: Callable[[],
 
     sys.excepthook, threading.excepthook = in_main, in_thread
     atexit.register(at_exit)
+
+    # A spawned child starts to follow before it imports the module.
+    if "--multiprocessing-fork" in sys.orig_argv:
+        importlib.import_module("multiprocessing.process")
+    _hook_multiprocessing(send)
+    if hasattr(os, "register_at_fork"):
+        os.register_at_fork(before=lambda: _hook_multiprocessing(send))
+
+
+def _hook_multiprocessing(send: Callable[[logging.LogRecord], None]) -> None:
+    """A `Process` prints the exception of its `run` without any hook, in recent Pythons before its finalizers run."""
+    global _has_multiprocessing_hook
+    base: Any = getattr(sys.modules.get("multiprocessing.process"), "BaseProcess", None)
+    if base is None or _has_multiprocessing_hook:
+        return
+    _has_multiprocessing_hook = True
+    original = base._bootstrap
+
+    def bootstrap(process: Any, *arguments: Any, **keywords: Any) -> Any:
+        own_run = process.run
+
+        def run() -> None:
+            # The process may be pickled for a child of its own.
+            del process.run
+            try:
+                own_run()
+            except BaseException as error:
+                # The printed traceback has no frame of ours.
+                error.__traceback__ = error.__traceback__ and error.__traceback__.tb_next
+                if _is_failure(error):
+                    send(_record_of(error, shows_message=True))
+                raise
+
+        process.run = run
+        return original(process, *arguments, **keywords)
+
+    base._bootstrap = bootstrap
 
 
 def is_plain(hook: object) -> bool:
