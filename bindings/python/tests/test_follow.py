@@ -8,6 +8,7 @@ import logging.handlers
 import multiprocessing
 import os
 import queue
+import signal
 import subprocess
 import sys
 import threading
@@ -466,3 +467,21 @@ def test_the_exception_of_a_child_is_sent(programs, receiver, method):
     ended = run(programs, source, method, PYTHON_LOGDRIVE_URL=receiver.url(name="shop"))
     assert [it["attributes"]["exception.type"] for it in receiver.records()] == ["builtins.ValueError"]
     assert "ValueError" in ended.stderr and ("_uncaught.py" not in ended.stderr or sys.version_info < (3, 11))
+
+
+@pytest.mark.parametrize("set_up", ["follow(url)", "follow(url, recorder='debug')", "basicConfig(url, stream=sys.stdout)"])
+def test_ctrl_c_ends_the_run_and_is_no_failure(programs, receiver, rings, set_up):
+    source = f"""
+        import atexit, sys
+        atexit.register(lambda: logging.warning("last"))
+        import logging, logdrive
+        url = sys.argv[1]
+        logdrive.{set_up}
+        logging.debug("recorded")
+        logging.warning("first")
+        raise KeyboardInterrupt
+    """
+    assert run(programs, source, receiver.url(name="shop")).returncode == -signal.SIGINT
+    assert receiver.messages() == ["first", "last"]
+    assert list(rings.rglob("arena")) == []
+    receiver.verified()

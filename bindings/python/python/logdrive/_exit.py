@@ -1,8 +1,8 @@
 """Calls the core's exit flush wherever Python ends a process.
 
 The core also flushes in the C library's exit handler. But that runs too late for `warnings` and
-`on_warning`, and two kinds of process never reach it: the children of multiprocessing leave by
-`os._exit`, and uvicorn re-raises a signal (see `_uvicorn`).
+`on_warning`, and three kinds of process never reach it: the children of multiprocessing leave by
+`os._exit`, uvicorn re-raises a signal (see `_uvicorn`), and so does Python after Ctrl-C.
 
 Clients stay open, because later exit handlers and finalizers may still log.
 """
@@ -18,7 +18,7 @@ import weakref
 from collections.abc import Callable
 from types import ModuleType, TracebackType
 
-from logdrive import _native, _unsent, _uvicorn
+from logdrive import _native, _uncaught, _unsent, _uvicorn
 from logdrive._interpreter import IS_SUBINTERPRETER
 
 TYPE_CHECKING = False
@@ -109,6 +109,22 @@ def _at_exit() -> None:
         util.Finalize(None, _flush_all, exitpriority=_FINALIZER_PRIORITY)
 
 
+class _EndAfterInterrupt:
+    """Ends the runs after an unhandled `KeyboardInterrupt`, for which Python kills itself with SIGINT.
+
+    `atexit` frees the arguments of its callbacks after the last one has run, so those can still log.
+    """
+
+    def __del__(self) -> None:
+        is_interrupted = type(getattr(sys, "last_value", None)) is KeyboardInterrupt and not hasattr(sys, "ps1")
+        if not is_interrupted or not _native._is_exiting():
+            return
+
+        # The program's own hook may exit with a status, for which the C library's handler ships the recorders.
+        if _uncaught.is_plain(sys.excepthook) or all(client._recorder == "off" for client in clients()):
+            _end_all()
+
+
 class _Pause:
     """Lets the daemon threads that wait for the GIL end before their interpreter is freed.
 
@@ -153,5 +169,6 @@ def _finalize_with_multiprocessing() -> None:
 # The process outlives a subinterpreter.
 if not IS_SUBINTERPRETER:
     atexit.register(_at_exit)
+    atexit.register(id, _EndAfterInterrupt())
 if sys.platform != "win32":
     os.register_at_fork(after_in_child=_finalize_with_multiprocessing)

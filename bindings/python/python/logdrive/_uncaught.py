@@ -138,8 +138,8 @@ def note_logged(error: BaseException | None) -> None:
 
 
 def _is_failure(error: BaseException) -> bool:
-    """Python does not print the `SystemExit` of a thread."""
-    return not isinstance(error, SystemExit)
+    """Python does not print the `SystemExit` of a thread, and Ctrl-C is a requested stop."""
+    return not isinstance(error, (SystemExit, KeyboardInterrupt))
 
 
 def _unlogged_last() -> BaseException | None:
