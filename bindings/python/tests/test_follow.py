@@ -164,6 +164,12 @@ def test_redact_applies_to_a_line_and_that_of_another_handler_holds(log, tmp_pat
     follower.stop()
 
 
+def test_a_line_is_sent_without_its_colours(follower, log):
+    handler = console(log, Masking("\x1b[1;32m%(levelname)s\x1b(B\x1b[m %(message)s"))
+    log.info("order [1m")
+    assert texts(follower) == ["INFO order [1m"] and "\x1b[1;32m" in handler.stream.getvalue()
+
+
 def test_a_formatter_runs_once(follower, log):
     class Counting(logging.Formatter):
         numbers = itertools.count()

@@ -5,6 +5,7 @@ from __future__ import annotations
 import atexit
 import logging
 import os
+import re
 import sys
 from collections.abc import Callable
 
@@ -30,6 +31,8 @@ if TYPE_CHECKING:
 # `logdrive.pth` names it too. It does not start with `LOGDRIVE_`, because programs in other
 # languages share the environment, and take such a variable for a mistyped option.
 _VARIABLE = "PYTHON_LOGDRIVE_URL"
+# The SGR sequences with which a formatter colours its line for a terminal.
+_COLOURS = r"\x1b\[[0-9;:]*m"
 
 _has_process_hooks = False
 
@@ -154,6 +157,9 @@ class _Output(Handler):
         """Sends a record with another handler's line as its message."""
         try:
             line = _formatting.text(line_of(record))
+            if "\x1b" in line:
+                # terminfo's reset also selects the default character set.
+                line = re.sub(_COLOURS, "", line).replace("\x1b(B", "")
             if self._redacts:
                 masking = _masking.Masking(self.target)
                 masking.record(_events.unpacked(record))
