@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import atexit
-import importlib
 import logging
 import os
 import sys
@@ -72,7 +71,7 @@ def install(send: Callable[[logging.LogRecord], None], observe_all: Callable[[],
 
     # A spawned child starts to follow before it imports the module.
     if "--multiprocessing-fork" in sys.orig_argv:
-        importlib.import_module("multiprocessing.process")
+        __import__("multiprocessing.process")
     _hook_multiprocessing(send)
     if hasattr(os, "register_at_fork"):
         os.register_at_fork(before=lambda: _hook_multiprocessing(send))
