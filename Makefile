@@ -1,4 +1,4 @@
-# Each check is a script in .ci/ and a target of the same name. See docs/testing.md.
+# Each check is a script in .ci/ and a target of the same name. See docs/dev/testing.md.
 
 # Each check uses all cores.
 .NOTPARALLEL:

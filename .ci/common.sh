@@ -85,7 +85,7 @@ require() {
 # The loghub data is not in the repository, and `make setup` has no package to install it from.
 require_loghub() {
     if [ -z "${LOGHUB:-}" ] || ! compgen -G "$LOGHUB/*.log" >/dev/null; then
-        fail "LOGHUB must name a directory with the .log files of loghub; see docs/testing.md"
+        fail "LOGHUB must name a directory with the .log files of loghub; see docs/dev/testing.md"
     fi
 }
 

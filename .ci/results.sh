@@ -3,7 +3,7 @@
 # the logs and the file `results`, which has one line per attempt: CHECK passed|failed SECONDS LOG.
 
 # Prints git's hash of the files that are not ignored, as they are now. Writes nothing to .git.
-# The manual is left out: see "The full run" in docs/testing.md.
+# The manual is left out: see "The full run" in docs/dev/testing.md.
 tree_hash() (
     scratch=$(mktemp -d)
     trap 'rm -rf "$scratch"' EXIT

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Draws docs/performance.svg from the results in the tables of docs/performance.md.
+"""Draws docs/performance.svg from the results in the tables of docs/dev/measurements.md.
 
 With --check, it fails instead if the chart is out of date.
 """
@@ -56,7 +56,7 @@ def ratios(results: list[dict[str, str]], route: str, sender: str) -> list[float
     for rate in RATES:
         ratio = re.search(r"\(([\d.]+)\)", row[rate])
         if not ratio:
-            sys.exit(f"docs/performance.md has no ratio for {route}, {sender}, {rate}")
+            sys.exit(f"docs/dev/measurements.md has no ratio for {route}, {sender}, {rate}")
         found.append(float(ratio[1]))
     return found
 
@@ -104,7 +104,7 @@ def chart(results: list[dict[str, str]]) -> str:
 
 
 def main() -> None:
-    drawn = chart(rows((DOCS / "performance.md").read_text()))
+    drawn = chart(rows((DOCS / "dev" / "measurements.md").read_text()))
     path = DOCS / "performance.svg"
     if "--check" not in sys.argv:
         path.write_text(drawn)

@@ -8,9 +8,9 @@ mkdir -p "$1"
 directory=$(cd "$1" && pwd)
 cd "$(dirname "$0")/.."
 # An earlier release may have had other pages.
-rm -f "$directory"/docs/*.md
+rm -f "$directory"/docs/*.md "$directory"/docs/dev/*.md
 examples=$(grep -oh '\.\./examples/[^)#]*' docs/*.md bindings/*/README.md | cut -c 4- | grep -v README)
-for file in README.md CHANGELOG.md CONTRIBUTING.md SECURITY.md docs/*.* bindings/*/README.md $examples; do
+for file in README.md CHANGELOG.md CONTRIBUTING.md SECURITY.md docs/*.* docs/dev/* bindings/*/README.md $examples; do
     mkdir -p "$directory/$(dirname "$file")"
     install -m 644 "$file" "$directory/$file"
 done

@@ -1,4 +1,4 @@
-"""The Markdown tables of docs/performance.md, from the saved results."""
+"""The Markdown tables of docs/dev/measurements.md, from the saved results."""
 
 import dataclasses
 import statistics

@@ -93,7 +93,7 @@ def main() -> int:
         for page in pages:
             stage(page, Path(work, "src"))
         subprocess.run(["mdbook", "build", work, "--dest-dir", site], check=True)
-    unlisted = {f"docs/{path.name}" for path in (ROOT / "docs").glob("*.md")} - set(pages)
+    unlisted = {str(path.relative_to(ROOT)) for path in ROOT.glob("docs/**/*.md")} - set(pages)
     problems = [f"{page} is not in SUMMARY.md" for page in sorted(unlisted)]
     problems += broken_links(site)
     for problem in problems:

@@ -5,10 +5,11 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
-const PAGE_DIRS: [&str; 9] = [
+const PAGE_DIRS: [&str; 10] = [
     ".",
     "benches",
     "docs",
+    "docs/dev",
     "bindings/c",
     "bindings/java",
     "bindings/python",

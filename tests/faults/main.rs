@@ -1,7 +1,7 @@
 //! The fault suite: checks for lost records after each kind of fault, with real processes, signals,
 //! disks and sockets, and one oracle (`support::oracle`).
 //!
-//! Each fault is a test, or *row* (docs/testing.md), and prints its runs, measurements, the
+//! Each fault is a test, or *row* (docs/dev/testing.md), and prints its runs, measurements, the
 //! oracle's difference and the seed. `.ci/faults` runs them and prints the table.
 //!
 //! | Variable | Effect |

@@ -2,7 +2,7 @@
 //!
 //! A batch's bytes depend only on its records and encoding, so it does not matter which thread
 //! builds it. The sender numbers, saves and sends each batch afterwards, as it does alone
-//! (invariant I4 in docs/design.md).
+//! (invariant I4 in docs/dev/design.md).
 
 use std::ops::Range;
 use std::sync::Arc;

@@ -1,5 +1,5 @@
 //! Deterministic simulation of delivery to Kafka: the real encoder, spool and sender against a
-//! model of the brokers, in virtual time. `docs/testing.md` tells how to run and replay it.
+//! model of the brokers, in virtual time. `docs/dev/testing.md` tells how to run and replay it.
 //! `balanced` does the same for the other network outputs.
 //!
 //! ```text

@@ -3,7 +3,7 @@
 //! A broker appends a batch only if it has the producer's next sequence number, and recognizes an
 //! exact repeat of a recent one. A batch is *in doubt* if an attempt may have been appended without
 //! an acknowledgement. These rules keep a retry from duplicating or losing it (invariant I4 in
-//! docs/design.md):
+//! docs/dev/design.md):
 //!
 //! 1. A batch is saved with its sequence numbers before it is sent. Within an epoch, a sequence
 //!    number always belongs to the same record. When numbers are abandoned, the next batch starts a
