@@ -5,6 +5,15 @@
  *
  * Each line of standard input is a request, and "crash" aborts the worker. SIGUSR1 reopens the log
  * files, and SIGHUP reloads the configuration.
+ *
+ * With poll.wake, a quiet client sleeps until it is needed. To write a file too, in place of your
+ * own, add &destination.file=file:///var/log/shop.log&direct_writes=true to the URL. A call then
+ * normally writes its line before it returns. If its thread has any signal blocked, it leaves that
+ * to the background thread, because it might be inside a signal handler. Both options are off by
+ * default, because they add system calls to some log calls.
+ *
+ * A daemon needs no crash handler. The last records arrive once another worker, or the program's
+ * next start, has called logdrive_reopen or logged.
  */
 #ifndef _GNU_SOURCE
 #define _GNU_SOURCE
@@ -45,6 +54,13 @@ static void access_log(const char *line, size_t length) {
   logdrive_log_with(logger, LOGDRIVE_SEVERITY_INFO, line, length, &end, 1, NULL);
 }
 
+/* Until the first call, `logger` is null, and log calls are refused.
+ *
+ * A reload need not call this, unless the URL may have changed. The old client is closed without
+ * waiting, since an outage would otherwise stop the server for five seconds. No other thread may
+ * use the old logger afterwards. Keep the old client if the process has dropped root and the URL
+ * has a file that only root can open.
+ */
 static int open_log(const char *url) {
   char error[512];
   logdrive_client *opened;
@@ -60,6 +76,12 @@ static int open_log(const char *url) {
   return 0;
 }
 
+/* Starts the client's threads at once, and not at the first record, and reopens the log files.
+ *
+ * It fails if the process cannot use the directories of the rings and the spool. Logging then
+ * continues, but a crash or reboot can lose the waiting records. If your daemon has closed standard
+ * error, write that error to your own log instead.
+ */
 static void reopen_log(void) {
   char error[512];
   if (logdrive_reopen(client, error, sizeof error) != LOGDRIVE_OK) {

@@ -1,5 +1,5 @@
-//! Runs the examples of the README, the C guide, the getting-started page and `logdrive.h`, and
-//! compares their output with the text. The checks of Python and Java run the programs of those.
+//! Runs the examples of the README, the guides and `logdrive.h`, and compares their output with
+//! the text. The checks of Python and Java run the programs in those languages.
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 mod support;
@@ -14,6 +14,12 @@ use transcript::{Terminal, assert_shown, blocks};
 const README: &str = include_str!("../../../README.md");
 const GUIDE: &str = include_str!("../README.md");
 const GETTING_STARTED: &str = include_str!("../../../docs/getting-started.md");
+const SDK: &str = include_str!("../../../docs/sdk.md");
+const LOCAL_OUTPUTS: &str = include_str!("../../../docs/local-outputs.md");
+const GUARANTEES: &str = include_str!("../../../docs/guarantees.md");
+const LANGUAGES: &str = include_str!("../../../docs/languages.md");
+const MINIMAL_RUST: &str = include_str!("../../../examples/rust/minimal.rs");
+const MINIMAL_CPP: &str = include_str!("../../../examples/cpp/minimal.cpp");
 const DAEMON: &str = include_str!("../../../examples/c/daemon.c");
 const HEADER: &str = include_str!("../../../include/logdrive.h");
 
@@ -41,9 +47,8 @@ fn with_rust_program(source: &str) -> Terminal {
 }
 
 #[test]
-fn the_cpp_program_of_the_readme_prints_what_it_shows() {
-    let printed = with_c_program("shop.cpp", blocks(README, "cpp")[0]).enter("./shop");
-    assert_shown(&printed, blocks(README, "text")[0]);
+fn the_commands_of_the_readme_print_what_it_shows() {
+    Terminal::new().replay(blocks(README, "console")[0]);
 }
 
 #[test]
@@ -59,20 +64,33 @@ fn the_c_program_of_the_guide_logs_its_lines() {
 
 /// `tests/privileged.rs` runs that program.
 #[test]
-fn the_guides_log_function_is_that_of_the_example() {
-    let (_, section) = GUIDE.split_once("## A program with its own log function").unwrap();
-    let (section, _) = section.split_once("\n## ").unwrap();
-    let excerpts = blocks(section, "c");
-    assert!(excerpts.len() > 3, "{excerpts:?}");
-    for excerpt in excerpts {
-        assert!(DAEMON.contains(excerpt), "{excerpt}");
+fn the_excerpts_of_the_manual_are_those_of_the_daemon() {
+    let is_excerpt = |block: &&str| !block.contains("int main");
+    for page in [GUIDE, LANGUAGES] {
+        let excerpts = Vec::from_iter(blocks(page, "c").into_iter().filter(is_excerpt));
+        assert!(!excerpts.is_empty());
+        for excerpt in excerpts {
+            assert!(DAEMON.contains(excerpt), "{excerpt}");
+        }
+    }
+}
+
+/// The page's own program needs Python, whose check shows that it sends the same messages.
+#[test]
+fn every_command_of_getting_started_prints_what_the_page_shows() {
+    let mut terminal = with_rust_program(MINIMAL_RUST);
+    let steps = blocks(GETTING_STARTED, "console");
+    assert!(steps.len() > 3, "{steps:?}");
+    for step in steps {
+        terminal.replay(step);
     }
 }
 
 #[test]
-fn every_command_of_getting_started_prints_what_the_page_shows() {
-    let mut terminal = with_rust_program(blocks(GETTING_STARTED, "rust,no_run")[0]);
-    let steps = blocks(GETTING_STARTED, "console");
+fn the_recipes_for_files_the_console_and_an_audit_log_print_what_they_show() {
+    let mut terminal = with_rust_program(MINIMAL_RUST);
+    let (_, audit) = GUARANTEES.split_once("### An audit log").unwrap();
+    let steps = [blocks(LOCAL_OUTPUTS, "console"), blocks(audit, "console")].concat();
     assert!(steps.len() > 5, "{steps:?}");
     for step in steps {
         terminal.replay(step);
@@ -80,9 +98,10 @@ fn every_command_of_getting_started_prints_what_the_page_shows() {
 }
 
 #[test]
-fn the_cpp_program_of_getting_started_prints_the_same() {
-    let mut terminal = with_c_program("shop.cpp", blocks(GETTING_STARTED, "cpp")[0]);
-    terminal.replay(blocks(GETTING_STARTED, "console")[0]);
+fn the_example_program_prints_the_same_in_rust_and_cpp() {
+    let step = blocks(SDK, "console")[0];
+    with_rust_program(MINIMAL_RUST).replay(step);
+    with_c_program("shop.cpp", MINIMAL_CPP).replay(step);
 }
 
 #[test]

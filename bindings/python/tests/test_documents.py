@@ -14,11 +14,13 @@ from conftest import BINARY, PATIENCE_SECONDS, Programs, Receiver, wait_until
 from test_servers import Connection, listens
 
 PACKAGE = pathlib.Path(__file__).parent.parent
+DOCS = PACKAGE.parent.parent / "docs"
 EXAMPLES = PACKAGE.parent.parent / "examples" / "python"
 
 
 def blocks(language: str) -> list[str]:
-    return re.findall(rf"```{language}\n(.*?)```", (PACKAGE / "README.md").read_text(), re.DOTALL)
+    text = (PACKAGE / "README.md").read_text() + (DOCS / "languages.md").read_text()
+    return re.findall(rf"```{language}\n(.*?)```", text, re.DOTALL)
 
 
 def test_the_readme_leads_to_lines_that_arrive(receiver, tmp_path):
@@ -110,9 +112,17 @@ async def asgi(scope, receive, send):
     assert errors == ["builtins.KeyError"]
 
 
-def test_the_program_of_getting_started_prints_what_the_page_shows(programs):
-    page = (PACKAGE.parent.parent / "docs" / "getting-started.md").read_text()
-    program = re.search(r"```python\n(.*?)```", page, re.DOTALL)[1]
+def test_the_program_of_getting_started_sends_what_the_page_shows(programs: Programs, receiver: Receiver) -> None:
+    page = (DOCS / "getting-started.md").read_text()
+    [program] = re.findall(r"```python\n(.*?)```", page, re.DOTALL)
+    shown = re.findall(r"--format text\n(.*?)```", page, re.DOTALL)[0]
+    programs.run(program, receiver.url("shop-logs", name="shop"))
+    assert receiver.messages("shop-logs") == shown.splitlines()
+
+
+def test_the_example_program_prints_what_the_manual_shows(programs):
+    page = (DOCS / "sdk.md").read_text()
+    program = (EXAMPLES / "minimal.py").read_text()
     url, shown = re.search(r"```console\n\$ ./shop '(.*?)'\n(.*?)```", page, re.DOTALL).groups()
     time = re.compile(r"^\S+Z ", re.MULTILINE)
     assert time.sub("", programs.run(program, url)) == time.sub("", shown)

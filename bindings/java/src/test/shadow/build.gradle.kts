@@ -1,4 +1,4 @@
-// .ci/java-frameworks appends the README's recipe.
+// .ci/java-frameworks appends the recipe of docs/languages.md.
 plugins {
     application
     id("com.gradleup.shadow") version "9.2.2"
