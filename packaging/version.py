@@ -30,6 +30,7 @@ PLACES = {
     "tests/packages/java.sh": [MAVEN],
     "tests/packages/platform/linking.sh": [r"^version=@"],
     "*pom.xml": [MAVEN],
+    "README.md": [r"^The version is @"],
     "*.md": [MAVEN, FILE_OR_IMAGE],
     "examples/*.yaml": [FILE_OR_IMAGE],
 }
