@@ -1,3 +1,18 @@
+# The common cases:
+#
+# - Kafka or OTLP through relays: set `receiver.forward`.
+# - Kafka without relays: set `sidecar.to`, `sidecar.watermarksTopic` and `receiver.enabled=false`.
+#   Create both topics, and let the verifier read them.
+# - OTLP without relays: set `sidecar.to`, `sidecar.serviceNames=true` and `receiver.enabled=false`.
+# - The sidecar's login: set `options`, `envFrom`, `extraVolumes` or `serviceAccount` under `sidecar`.
+#   The verifier inherits them, but its service account is RELEASE-verify.
+# - Writers that must log in: set `auth.writers=true`. The password of `writer` is in the Secret
+#   RELEASE-writer-login.
+# - Scraping by kube-prometheus-stack: set `metrics.podMonitorLabels.release` to the name of that
+#   stack's Helm release.
+# - Argo CD or `helm template`, where each rendering would generate other passwords: set
+#   `auth.readerSecret` and `auth.writerSecret`.
+
 image:
   # Required: where you have pushed the image, such as registry.example/logdrive.
   repository: ""

@@ -7,21 +7,20 @@ pub const INTRODUCTION: &str = r#"# Configuration
 A URL names the output and sets its options, which have the same names in every language:
 
 ```text
-kafka://broker:9092/app?name=shop&level=info&spool.dir=/var/lib/shop/spool
+kafka://broker:9092/app?name=shop&level=info&state.dir=/var/lib/shop/logs
 ```
 
-Most applications need only these options. See docs/getting-started.md for recipes.
+Most applications need only these options. See docs/deployment.md for a checklist.
 "#;
 
 /// The options that most applications need: the name, what it sets, and the default in short.
-pub const ESSENTIAL: [(&str, &str, &str); 11] = [
+pub const ESSENTIAL: [(&str, &str, &str); 10] = [
     ("name", "The application's name, under which its records are recovered", "`default`"),
     ("level", "The minimum severity", "`trace`"),
     ("format", "Text or JSON", "`text`"),
     ("attributes", "Fields for every record", "none"),
     ("redact", "Fields whose values are hidden", "none"),
-    ("state.dir", "The volume on which a container keeps its records", "none"),
-    ("spool.dir", "Where records wait for delivery", "shared memory"),
+    ("state.dir", "Where records wait for delivery", "shared memory"),
     ("spool.bytes_max", "How much may wait", "up to 64 MiB in memory, 1 GiB on disk"),
     ("spool.sync", "Whether waiting records survive a power failure", "`none`"),
     ("spool.full", "Which records are given up when the spool is full", "`drop_oldest`"),

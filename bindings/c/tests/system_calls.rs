@@ -33,7 +33,7 @@ fn trace(program: &Path, arguments: &[&str]) -> Vec<String> {
 #[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
 #[test]
 fn the_manual_lists_every_system_call_that_a_seccomp_filter_must_allow() {
-    let page = fs::read_to_string(support::root().join("docs/deployment.md")).unwrap();
+    let page = fs::read_to_string(support::root().join("docs/sdk-reference.md")).unwrap();
     let section = page.split("\n## ").find(|it| it.starts_with("System calls")).unwrap();
     // The other rows apply only under their conditions.
     let is_needed = |row: &&str| row.starts_with('|') && !row.contains("token_command");
