@@ -7,8 +7,51 @@
 //! Sources: Java's `TransactionManager.canRetry` and `Sender`, librdkafka's
 //! `rd_kafka_handle_Produce_error`, franz-go's `sink.handleReqRespBatch`.
 //!
-//! docs/output-errors.md says what the sender does after each code. Change it with
-//! [`ErrorCode::verdict`].
+//! docs/output-errors.md sums up the list below. Change both with [`ErrorCode::verdict`].
+//!
+//! # What the sender does
+//!
+//! Retries back off from 100 ms to 1 s, unless an item says otherwise. Limits on size and age that
+//! logdrive learns from errors expire after `metadata.age_max`.
+//!
+//! * UNKNOWN_TOPIC_OR_PARTITION (3), LEADER_NOT_AVAILABLE (5), NOT_LEADER_OR_FOLLOWER (6),
+//!   NETWORK_EXCEPTION (13), KAFKA_STORAGE_ERROR (56), 9, 72, 74, 75, 100: refreshes the metadata,
+//!   and retries on the leader.
+//! * REQUEST_TIMED_OUT (7), NOT_ENOUGH_REPLICAS (19, 20), a lost connection: retries on the same
+//!   partition, in order.
+//! * POLICY_VIOLATION (44), THROTTLING_QUOTA_EXCEEDED (89): retries, backing off from 1 s to 10 s.
+//! * INVALID_TOPIC_EXCEPTION (17), TOPIC_AUTHORIZATION_FAILED (29), 21, 34, 54: suspends the topic,
+//!   with one batch every 5 s.
+//! * MESSAGE_TOO_LARGE (10), RECORD_LIST_TOO_LARGE (18): splits the batch, and limits the topic's
+//!   batches to half its size, as measured with the topic's usual compression. If a single record
+//!   is too large, drops it and leaves the limit as it is.
+//! * INVALID_RECORD (87), as for a record without a key in a compacted topic: drops the records
+//!   that the broker names, or finds them by halving the batch.
+//! * CORRUPT_MESSAGE (2): checks the stored batch and retries once. Then as for 87.
+//! * INVALID_TIMESTAMP (32): sets future timestamps to the current time, and retries. If that
+//!   fails, it does so with all timestamps, then sends none, and finally proceeds as for 87. Later
+//!   batches of that age are rewritten at once. The header `logdrive.time_ms` keeps the original.
+//! * UNSUPPORTED_COMPRESSION_TYPE (76), UNSUPPORTED_FOR_MESSAGE_FORMAT (43): falls back to gzip and
+//!   then to no compression, until the process exits, and splits batches that then exceed
+//!   `batch.bytes_max`. If 43 persists, sends that topic without idempotence. If that fails too,
+//!   suspends the topic.
+//! * OUT_OF_ORDER_SEQUENCE_NUMBER (45), DUPLICATE_SEQUENCE_NUMBER (46): if an earlier attempt may
+//!   be stored, resends the following batches, and counts the batch as delivered if one is
+//!   acknowledged. Otherwise retries with new sequence numbers.
+//! * UNKNOWN_PRODUCER_ID (59): retries with new sequence numbers.
+//! * INVALID_PRODUCER_EPOCH (47), 49, 90, 120: retries with a new producer ID.
+//! * CLUSTER_AUTHORIZATION_FAILED (31): warns, and continues without idempotence. Asks for a
+//!   producer ID again every 5 minutes.
+//! * UNSUPPORTED_VERSION (35): reconnects, and negotiates the versions again.
+//! * UNKNOWN_SERVER_ERROR (-1), any other code: retries, backing off to 10 s. If a batch fails 20
+//!   times while the broker accepts others in between, drops it. A batch that was merged from
+//!   several is split instead.
+//!
+//! A request for a producer ID can fail too:
+//!
+//! * 31, 35, 42 or 43, or the broker lacks InitProducerId: warns, and continues without
+//!   idempotence. After an error, asks again every 5 minutes.
+//! * Any other: asks again. Records wait, and a warning names the error.
 
 use std::fmt;
 

@@ -3,7 +3,16 @@
 //! A formatter may have a header and a footer. They are not records, so that no other destination
 //! gets them. Its lines also decide the form of logdrive's own notices.
 //!
-//! The rules for users are in `docs/sdk-reference.md`.
+//! The header is written when the appender starts on an empty file or a standard stream. On a file
+//! that has lines, Logback and java.util.logging write it too and Log4j does not, as in their own
+//! appenders. The footer is written when the appender stops. A rotation writes the footer and then
+//! the header, with the text that the formatter gave at its start. A FIFO or device gets neither,
+//! which causes a warning.
+//!
+//! A notice is only a warning, and no line, if the formatter has a header or footer, as for a JSON
+//! array or CSV, or if its records do not end in a newline. Otherwise it is a JSON object after a
+//! JSON line, or if there is a formatter but no line yet. In any other case it is a line in the
+//! layout, or the default line.
 
 use std::fs::File;
 use std::io::{self, Write};

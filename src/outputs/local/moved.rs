@@ -2,6 +2,9 @@
 //!
 //! If the log was just moved away, a write waits up to [`REPLACEMENT_TIMEOUT`] for that program to
 //! create the new one.
+//!
+//! If the log was deleted, a process that has logged closes it within seconds, even if it stays
+//! idle.
 
 use std::collections::VecDeque;
 use std::fs;

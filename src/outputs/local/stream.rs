@@ -4,7 +4,25 @@
 //! later redirections move its lines only to a [successor](PinnedStream::successor). On a pipe, a
 //! line that fits in one atomic write is never torn or mixed with other output.
 //!
-//! The rules for closed streams, long lines, forks and recovery are in `docs/sdk-reference.md`.
+//! The rules for closed pipes and long lines are in `docs/sdk-reference.md`.
+//!
+//! # Edge cases
+//!
+//! * The stream is a regular file: closing the client, or switching to another file, releases the
+//!   process's POSIX locks on it.
+//! * The stream is already closed when the client opens: records wait in the spool, and commands
+//!   exit with 2. Rust's runtime replaces a closed stream with `/dev/null`, so this does not happen
+//!   there.
+//! * The process forks: the child uses the stream that it has at its first record. If that is a
+//!   pipe, logdrive does not keep it open in the child. While the child has redirected or closed
+//!   the pipe, its records wait in the spool.
+//! * The application redirects or closes the stream after the client has opened: the client keeps
+//!   its own descriptor of the original, so a pipe stays open until the client closes.
+//!
+//! A dead process's records are printed only by a process whose stream is of the same kind: any
+//! pipe or socket, any terminal, or the same file. Those of `logdrive ship`, or of a forked child
+//! that has redirected its stream, need the very same stream. Such processes also print no other
+//! stream's records.
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, ErrorKind, Write};

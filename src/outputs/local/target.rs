@@ -1,6 +1,20 @@
 //! The place that a local output writes to, and the checks of a path.
 //!
-//! The rules for paths, owners and modes are in `docs/sdk-reference.md`.
+//! The rules for owners and modes are in `docs/sdk-reference.md`.
+//!
+//! The result depends on the path:
+//!
+//! * It is relative: it is resolved when the URL is set.
+//! * It can never work, such as a directory: the client does not open.
+//! * It leads to an existing file: the client opens the file when it starts.
+//! * It leads to no file: the first record creates the file. Root creates it at once, so that it
+//!   can drop its privileges afterwards.
+//! * It leads to a device or FIFO: it is written like a standard stream, but adapters wait for a
+//!   slow one as for any file.
+//! * It leads to `/dev/stdout` or `/dev/stderr` when the client opens: it means `stdout://` or
+//!   `stderr://`.
+//! * It differs from a killed run's only in numbers, such as a date or a process ID: the recovered
+//!   lines go to the killed run's file.
 
 use std::os::fd::RawFd;
 use std::path::{Path, PathBuf};

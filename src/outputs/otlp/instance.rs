@@ -5,6 +5,11 @@
 //! or a topic. So do loss reports, which have the current time even among old records.
 //!
 //! docs/output-errors.md has the resulting values, and Loki's limits.
+//!
+//! Processes get distinct worker numbers if they have the same service or `name`, and share
+//! `ring.dir`, as those of one user do by default. A new process reuses the number of one that has
+//! exited, and first sends what that one has left, so restarts add no streams. It takes a new
+//! number only if another process is already delivering those records.
 
 use crate::outputs::session::Source;
 use crate::primitives::names::WORKER_PLACEHOLDER;

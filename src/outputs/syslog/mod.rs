@@ -7,6 +7,9 @@
 //! its batches are sent again.
 //!
 //! The mapping of a record to a message is in `docs/sdk-reference.md`.
+//!
+//! The client writes for up to 5 s, or until it is idle for 250 ms. It waits a second, and then
+//! closes its half of the connection while another connection takes over.
 
 mod header;
 mod message;

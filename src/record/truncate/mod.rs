@@ -3,7 +3,15 @@
 //! All values are cut to the same length: the largest at which the record fits, but at least
 //! [`VALUE_BYTES_MIN`]. Each cut gets a [`MARKER`], and the record gets the [`FLAG`].
 //!
-//! The rules for users are in `docs/sdk-reference.md`.
+//! The cut depends on the value:
+//!
+//! * Text: it keeps its start and its end, with `...[truncated]...` between them.
+//! * Text in a record above 4 MiB, with `redact`: it keeps only its start.
+//! * JSON: it stays valid. Its longest strings are cut first, and then its last members are left
+//!   out.
+//! * An array or map: it keeps its first members.
+//! * An attribute that does not fit although all values are cut to 64 bytes: it is left out.
+//! * A formatter's line: if all destinations write that line, only it counts towards the limit.
 
 mod json;
 

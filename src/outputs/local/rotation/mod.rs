@@ -3,7 +3,20 @@
 //! The principal type is [`Rotation`]. `schedule` says when a file is due, `names` and `pattern`
 //! name it, `archive` rotates and deletes, and `copy` compresses.
 //!
-//! The rules for users are in `docs/sdk-reference.md`.
+//! The rules for patterns are in `docs/sdk-reference.md`.
+//!
+//! # Edge cases
+//!
+//! * The clocks skip the time in `rotate.at`: the interval begins when they change.
+//! * The clocks repeat that time: only its first occurrence counts.
+//! * A line is logged just before the interval ends: it goes to that interval's file, if it is
+//!   written within a minute and the file has not been rotated yet.
+//! * A line is written later, as after a crash: it goes to the current file.
+//! * A rotation fails: the client appends to the current file, and tries again after 10 seconds.
+//! * A move or compression is interrupted: the next writer continues it.
+//! * A name is taken: the existing file is never overwritten.
+//!
+//! A file's age follows from its modification time, which compression keeps.
 
 pub(super) mod archive;
 mod copy;

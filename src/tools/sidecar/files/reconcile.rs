@@ -7,6 +7,21 @@
 //! 3. A remaining file that matches a glob is a new generation, unless it is a copy.
 //! 4. A remaining file outside the globs is one only if it was rotated away between two scans.
 //! 5. A generation that no file holds is reported as lost.
+//!
+//! The fingerprint covers the first 16 KiB, and the 1 KiB before the read position. These rules
+//! have the following results for a file:
+//!
+//! * Renamed: the sidecar finishes it, starts the new file, and watches for late lines.
+//! * Copied and truncated: the sidecar reads the rest from the copy.
+//! * Compressed with gzip, zstd or zip: the sidecar reads the rest from the archive; other formats
+//!   get a warning.
+//! * Rotated several times: the sidecar reads the missed files, oldest first.
+//! * Replaced by a longer copy, as by rsync: the sidecar resumes, if at least 256 bytes match.
+//! * Overwritten or shortened: the sidecar starts again.
+//! * Deleted: the sidecar reads it until it has been quiet for 30 s; once it is read to its end, a
+//!   restart reports no loss.
+//! * Not found: the sidecar logs the path, the offset and the known unread bytes, and counts a
+//!   loss; resumes if the file turns up.
 
 use std::cell::OnceCell;
 use std::cmp::Reverse;

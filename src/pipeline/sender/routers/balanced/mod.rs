@@ -7,6 +7,27 @@
 //!
 //! All logdrive receivers share one series of sequence numbers. They ignore gaps in it and only
 //! detect repeats, so a retry keeps its numbers whichever receiver gets it.
+//!
+//! # Failover
+//!
+//! Each batch goes to the server with the fewest unacknowledged bytes, weighted by its latency. The
+//! router reacts to these events as follows:
+//!
+//! * A server refuses connections or batches, closes a connection, or violates the protocol: sends
+//!   its batches to another server at once. Probes it with one connection, and gives it back its
+//!   share at its first acknowledgement.
+//! * A server stops responding: sends it nothing new after half of `acknowledgement.deadline`, and
+//!   fails over at the deadline.
+//! * One connection fails while others to that address work: replaces only that connection.
+//! * All hosts that are preferred to a standby fail, or refuse all topics: uses that standby, until
+//!   a preferred host acknowledges a batch.
+//! * Discovery removes a host: waits for its outstanding acknowledgements, and then disconnects.
+//! * A relay waits for its next hop: waits too, since the relay's notices extend the deadline. Can
+//!   open up to three times `lanes` connections meanwhile.
+//!
+//! A connection on which a receiver refuses batches stays open and backs off, because a `leastconn`
+//! load balancer would send its replacement to the same receiver. If all connections are refused,
+//! the client opens up to four more before it closes any.
 
 mod batch;
 mod http;

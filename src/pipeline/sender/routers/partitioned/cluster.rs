@@ -3,6 +3,27 @@
 //! A producer ID is valid only in the cluster that issued it, and an advertised address can lead to
 //! any cluster. So a connection takes batches only after its broker has reported its cluster ID,
 //! and only a host from the URL can change that ID.
+//!
+//! # Changes in the cluster
+//!
+//! The router reacts to these events as follows:
+//!
+//! * A leader gives no response for 2 s: reports its partitions as blocked, and refreshes the
+//!   metadata. If the leader has changed, closes the old connection before it uses the new one.
+//!   Otherwise retries after `acknowledgement.deadline`.
+//! * A batch keeps timing out: doubles its deadline, until that suffices for a link of 2 kB/s.
+//! * The broker closes the connection at a batch above 16 KiB, three times in a row: splits the
+//!   batch, since some services enforce their size limit that way. Drops a single record after 6 to
+//!   16 such attempts, the largest first, or at once if it exceeds `batch.bytes_max`.
+//! * No broker is reachable, or all answer REBOOTSTRAP_REQUIRED (129): tries the URL's hosts again
+//!   after 1 s, and one more broker every second.
+//! * An advertised address leads to another broker: replaces the connection after three
+//!   NOT_LEADER_OR_FOLLOWER errors that contradict the metadata, and less often if that does not
+//!   help.
+//! * A leader's epoch goes back: treats the metadata as stale at first, and accepts the lower epoch
+//!   once five responses have had it.
+//! * An advertised address leads to another cluster: closes the connection before it gets a batch.
+//!   `last_failure` says so.
 
 use std::time::Duration;
 

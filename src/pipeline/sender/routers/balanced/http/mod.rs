@@ -2,6 +2,12 @@
 //! store's time window.
 //!
 //! The principal type is [`HttpRules`]. Receivers and syslog servers have none.
+//!
+//! A topic that has failed gets requests of its own, and cannot occupy every connection. Before
+//! that, a request that is never answered can delay other topics until `acknowledgement.deadline`.
+//!
+//! Once delivery resumes after an OTLP server's rejection, requests grow slowly: they begin with
+//! one batch, and gain one more for every 16 that are accepted.
 
 mod canary;
 mod requests;

@@ -3,7 +3,18 @@
 //! An attacker who could lower a record's severity could make `severity_min` drop it. A level that
 //! might be part of the message therefore never lowers the severity below the default.
 //!
-//! The tables of positions, fields and numeric scales are in `docs/sidecar-reference.md`.
+//! A level sets the severity in these positions:
+//!
+//! * The level field of JSON or logfmt, as in `level=warn` or `"level":"ERROR+4"`.
+//! * Where glog, .NET, PostgreSQL, MongoDB, Redis, Telegraf, CUPS or PHP puts it, as in `E1223`.
+//! * In the first 128 bytes, after only a time, numbers, dotted names, columns and bracketed
+//!   fields, as in `10:00:00 [main] DEBUG`.
+//!
+//! It can only raise the severity after a syslog tag, an IP address or one word, as in
+//! `10:00:00 shop ERROR`. The same holds after a time and two words, if a colon, brackets or
+//! padding set it off. It has no effect in a sentence, a URL, quotes or an access log's user name.
+//!
+//! The fields and numeric scales are in `docs/sidecar-reference.md`.
 
 mod formats;
 mod text;
