@@ -1,4 +1,4 @@
-"""structlog and loguru, as the README shows them."""
+"""structlog and loguru, as the manual shows them."""
 
 import asyncio
 import collections

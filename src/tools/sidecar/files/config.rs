@@ -130,7 +130,7 @@ impl PipeFlags {
     }
 }
 
-/// A `[[tail]]` section; docs/sidecar.md describes the keys.
+/// A `[[tail]]` section; docs/sidecar-reference.md describes the keys.
 #[derive(Clone, Debug, Default, Deserialize, PartialEq)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Tail {
