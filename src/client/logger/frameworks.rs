@@ -5,6 +5,15 @@
 //! that has worked.
 //!
 //! The rules for users are in `docs/control.md` and `docs/sdk-reference.md`.
+//!
+//! These rules apply to a temporary level too:
+//!
+//! * A descendant of the logger has its own level: it is lowered too.
+//! * The application has turned a logger off: it changes only if a rule has its exact name, and
+//!   never in spdlog and Quill.
+//! * A call goes directly to a Python or Java client: rules match its attribute `logger`.
+//! * A forked child logs only through a C++ or Rust framework: the change reaches it once it has
+//!   logged a record.
 
 use std::panic::RefUnwindSafe;
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -2,6 +2,14 @@
 //!
 //! Every field has a fixed width, and the fields leave no gap from the year down. A name therefore
 //! gives back its time and index, which identify and order the files without any other record.
+//!
+//! `%i` counts from 0 among the files of one date, and files are never renumbered. It cannot be in
+//! a directory's name. Without it, further files of one date get an index before the extension, as
+//! in `app-2026-12-18.1.log`.
+//!
+//! Missing directories are created, and those with a date are removed once they are empty. If the
+//! directory is on another file system, the file is copied there in the background, and ends in
+//! `.moving` until then.
 
 use std::path::{Path, PathBuf};
 

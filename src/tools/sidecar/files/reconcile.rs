@@ -22,6 +22,10 @@
 //!   restart reports no loss.
 //! * Not found: the sidecar logs the path, the offset and the known unread bytes, and counts a
 //!   loss; resumes if the file turns up.
+//!
+//! A missed rotation is a newly written file with the followed file's name plus a number or date.
+//! One that matches the glob is read in parallel, under its own name. If unpacking one takes over
+//! 10 seconds, its lines can arrive after newer ones.
 
 use std::cell::OnceCell;
 use std::cmp::Reverse;

@@ -3,7 +3,22 @@
 //! A wrong event time is worse than the read time: it selects the daily index, and stores refuse
 //! entries that are far ahead or behind. Instants are nanoseconds since the Unix epoch.
 //!
-//! The formats and the rules for zones are in `docs/sidecar-reference.md`.
+//! The formats are in `docs/sidecar-reference.md`.
+//!
+//! How a timestamp is read depends on what it has:
+//!
+//! * `Z`, `UTC`, `GMT`, an offset or an IANA name: in that zone, even if the format omits it.
+//! * An offset that could be a number in the message, as in `-10 credits` or `,123-11-INFO`: only
+//!   if `timezone` has that offset at that time.
+//! * An abbreviation, such as `CET`: only if `timezone` uses it at that time, because abbreviations
+//!   are not unique.
+//! * No zone: in `timezone`, unless that puts it more than 10 minutes ahead, or in the hour that
+//!   daylight saving time skips.
+//! * No year: in the latest year in which its date is not after tomorrow in UTC.
+//! * A time in the hour that repeats when daylight saving time ends: as the occurrence that fits
+//!   the previous record. If that does not decide, the following records or the time of reading do.
+//!
+//! Zone names come from the system's database, or else from a bundled one.
 
 mod lex;
 mod raw;

@@ -2,6 +2,9 @@
 //!
 //! A batch waits while it is over [`REORDER_MS_MAX`] ahead of an unacknowledged one. A batch that
 //! keeps failing on its own lets the others get further ahead, and finally holds back none.
+//!
+//! The distance is that between the timestamps of the records. A batch that spans more than the
+//! limit is cut.
 
 use std::collections::BTreeMap;
 
