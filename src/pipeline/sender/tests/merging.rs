@@ -69,3 +69,23 @@ fn a_backlog_is_merged_only_if_its_frames_are_small_or_the_broker_is_far() {
         assert_eq!(batches < FRAMES, is_merged, "{frame_bytes} bytes, {rtt_ms} ms: {batches}");
     }
 }
+
+#[test]
+fn one_slow_response_does_not_make_a_near_broker_get_a_merged_backlog() {
+    const FRAMES: u64 = 100;
+    let mut harness = Harness::healthy("kafka", 1, 1 << 30, "&codec=none");
+    harness.network.lock().partitions = 6;
+    harness.network.lock().receivers[0].delay = Duration::from_millis(30);
+    for _ in 0..FRAMES {
+        harness.commit(TOPIC, -1, ["x".repeat(50_000)]);
+    }
+
+    while harness.received().is_empty() {
+        harness.advance(Duration::from_millis(1));
+    }
+    harness.network.lock().receivers[0].delay = Duration::ZERO;
+    harness.drain();
+
+    assert_eq!(harness.received().len() as u64, FRAMES);
+    assert_eq!(harness.sender.counters.sender().receivers[0].batches, FRAMES);
+}
