@@ -165,6 +165,11 @@ impl Segment {
         Ok(SegmentBytes::copied(segment, CopiedRange { start: range.start, bytes }))
     }
 
+    /// As for [`StoreReader::prefetch`].
+    pub(super) fn prefetch(&self, range: Range<usize>) {
+        self.view.prefetch(range);
+    }
+
     /// Returns the length in bytes of the segment's committed data, as stored in its header page,
     /// or `None` if that stored length is corrupt.
     pub(crate) fn committed(&self) -> Option<usize> {
