@@ -80,6 +80,20 @@ impl RangeSet {
         free
     }
 
+    pub(crate) fn contains(&self, number: u64) -> bool {
+        self.0.range(..=number).next_back().is_some_and(|(_, end)| number < *end)
+    }
+
+    /// Adds the numbers between the lowest ranges, until at most `count_max` ranges remain, or one.
+    pub(crate) fn join_first(&mut self, count_max: usize) {
+        let Some(last) = self.iter().nth(self.range_count().saturating_sub(count_max)) else {
+            return;
+        };
+
+        let start = self.iter().next().map_or(last.start, |first| first.start);
+        self.insert(start..last.end);
+    }
+
     /// Removes the lowest `count` ranges.
     pub(crate) fn remove_first(&mut self, count: usize) {
         for _ in 0..count {

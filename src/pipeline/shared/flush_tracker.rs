@@ -7,15 +7,17 @@
 //! Callers take no lock, so that they can wait in a signal handler.
 //!
 //! A relay instead waits for individual batches, so that one blocked batch does not delay the
-//! responses to other producers. It registers a watcher, which is called only on progress.
+//! responses to other producers. It registers a watcher, which is called only on progress. The
+//! number of a relay's batch is that of its first record, so its backlog is usually one range.
 
-use std::collections::{HashSet, VecDeque};
+use std::collections::VecDeque;
 use std::sync::MutexGuard;
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
 use std::time::Duration;
 
 use crate::primitives::clock;
 use crate::primitives::ids::Moment;
+use crate::primitives::range_set::RangeSet;
 use crate::storage::spool::BatchChange;
 use crate::sys::backport;
 use crate::sys::sync::event_count::EventCount;
@@ -25,6 +27,11 @@ use crate::sys::sync::mutex::Mutex;
 /// request replaces the newest entry. The replaced request then completes only when the new one
 /// does.
 const SERVED_MAX: usize = 1024;
+
+/// The maximum number of ranges of a relay's pending records, which take about 2 MiB. It is reached
+/// if one topic is blocked while others are not. The resolved batches between the oldest ranges
+/// then count as pending again, until all earlier ones are resolved.
+const UNRESOLVED_RANGES_MAX: usize = 1 << 16;
 
 /// A callback that the sender calls whenever more batches may have been acknowledged or counted as
 /// lost.
@@ -89,7 +96,8 @@ struct State {
     /// number is either still pending, and then listed in the `unresolved` field, or it is
     /// acknowledged or counted as lost. This is tracked only for a relay.
     taken: Option<u64>,
-    unresolved: HashSet<u64>,
+    /// The records of the pending batches.
+    unresolved: RangeSet,
 }
 
 impl FlushTracker {
@@ -280,14 +288,19 @@ impl FlushTracker {
         state.taken = state.taken.max(taken);
         for change in changes {
             match change {
-                BatchChange::Added(batch) => {
-                    state.unresolved.insert(*batch);
-                }
-                BatchChange::Removed(batch) => {
-                    state.unresolved.remove(batch);
+                BatchChange::Added(records) => state.unresolved.insert(records.clone()),
+                BatchChange::Removed(records) => {
+                    state.unresolved.remove(records);
                     has_progress = true;
                 }
             }
+        }
+
+        if let Some(through) = through {
+            has_progress |= state.unresolved.remove(&(0..through + 1)) > 0;
+        }
+        if state.unresolved.range_count() > UNRESOLVED_RANGES_MAX {
+            state.unresolved.join_first(UNRESOLVED_RANGES_MAX);
         }
 
         drop(state);
@@ -312,7 +325,7 @@ impl FlushTracker {
     /// tracker created with `watched_by`, since others do not track individual batches.
     pub(crate) fn is_resolved(&self, batch: u64) -> bool {
         let state = self.state.lock();
-        state.taken >= Some(batch) && !state.unresolved.contains(&batch)
+        state.taken >= Some(batch) && !state.unresolved.contains(batch)
     }
 
     /// Returns whether this tracker follows the outcome of individual batches and reports progress
@@ -363,7 +376,7 @@ mod tests {
     use crate::storage::spool::BatchChange::{Added, Removed};
 
     fn resolve(flush_tracker: &FlushTracker, batch: u64) {
-        flush_tracker.resolve(Some(batch), Some(batch), &[Removed(batch)]);
+        flush_tracker.resolve(Some(batch), Some(batch), &[Removed(batch..batch + 1)]);
     }
 
     #[test]
@@ -392,22 +405,47 @@ mod tests {
         let resolved =
             || (0..10).filter(|batch| flush_tracker.is_resolved(*batch)).collect::<Vec<_>>();
         assert!(!flush_tracker.wait_through(0, Duration::ZERO), "the first batch has number 0");
-        flush_tracker.resolve(None, Some(0), &[Added(0)]);
+        flush_tracker.resolve(None, Some(0), &[Added(0..1)]);
         assert_eq!((resolved(), calls.load(Ordering::Relaxed)), (vec![], 1));
         // 2 was lost on our disk, so it was never read.
-        flush_tracker.resolve(None, Some(4), &[Added(1), Added(3), Removed(4)]);
+        flush_tracker.resolve(None, Some(4), &[Added(1..2), Added(3..4), Removed(4..5)]);
         assert_eq!((resolved(), calls.load(Ordering::Relaxed)), (vec![2, 4], 2));
-        flush_tracker.resolve(None, Some(4), &[Removed(1)]);
+        flush_tracker.resolve(None, Some(4), &[Removed(1..2)]);
         assert_eq!((resolved(), calls.load(Ordering::Relaxed)), (vec![1, 2, 4], 3));
         flush_tracker.resolve(None, Some(4), &[]);
         assert_eq!(calls.load(Ordering::Relaxed), 3, "no news");
         assert!(!flush_tracker.wait_through(0, Duration::ZERO), "0 is where it was");
-        flush_tracker.resolve(Some(4), Some(4), &[Removed(0), Removed(3)]);
+        flush_tracker.resolve(Some(4), Some(4), &[Removed(0..1), Removed(3..4)]);
         assert!(
             flush_tracker.wait_through(4, Duration::ZERO)
                 && !flush_tracker.wait_through(5, Duration::ZERO)
         );
         assert_eq!(resolved(), [0, 1, 2, 3, 4]);
+    }
+
+    #[test]
+    fn a_backlog_takes_one_range_and_a_blocked_topic_a_limited_number() {
+        const BATCHES: u64 = 3 * UNRESOLVED_RANGES_MAX as u64;
+        let flush_tracker = FlushTracker::watched_by(Box::new(|| ()));
+        let range_count = || flush_tracker.state.lock().unresolved.range_count();
+        let records = |batch: u64| 10 * batch..10 * (batch + 1);
+        let is_resolved = |batch| flush_tracker.is_resolved(records(batch).start);
+        let taken = Some(records(BATCHES - 1).start);
+
+        flush_tracker.resolve(None, taken, &Vec::from_iter((0..BATCHES).map(records).map(Added)));
+        assert_eq!(range_count(), 1);
+
+        // The even batches are of a blocked topic.
+        let odd = (1..BATCHES).step_by(2).map(records).map(Removed);
+        flush_tracker.resolve(None, taken, &Vec::from_iter(odd));
+        assert_eq!(range_count(), UNRESOLVED_RANGES_MAX);
+        assert!(!(0..BATCHES).step_by(2).any(is_resolved));
+        assert!((BATCHES / 2 + 1..BATCHES).step_by(2).all(is_resolved));
+
+        let even = (0..BATCHES).step_by(2).map(records).map(Removed);
+        flush_tracker.resolve(taken, taken, &Vec::from_iter(even));
+        assert_eq!(range_count(), 0);
+        assert!((0..BATCHES).all(is_resolved));
     }
 
     #[test]

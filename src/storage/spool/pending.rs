@@ -19,11 +19,11 @@ use crate::storage::spool::scan::Trust;
 use crate::storage::spool::segment::Segment;
 use crate::storage::spool::segment_state::{FrameTotals, SegmentState};
 
-/// A change to the set of pending batches, with the batch's number.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// A change to the set of pending batches, with the numbers of the batch's records.
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum BatchChange {
-    Added(u64),
-    Removed(u64),
+    Added(Range<u64>),
+    Removed(Range<u64>),
 }
 
 /// The batches of a spool that have pending records, by queue.
@@ -53,7 +53,7 @@ impl PendingBatches {
     pub(super) fn insert(&mut self, tracked: &mut SegmentState, key: QueueKey, entry: Entry) {
         tracked.unresolved.add(&entry.totals());
         if let Some(changes) = &mut self.changes {
-            changes.push(BatchChange::Added(entry.batch_number));
+            changes.push(BatchChange::Added(entry.records()));
         }
         self.index.insert(key, entry);
     }
@@ -72,7 +72,7 @@ impl PendingBatches {
         self.outcomes.remove(entry);
 
         if let Some(changes) = &mut self.changes {
-            changes.push(BatchChange::Removed(entry.batch_number));
+            changes.push(BatchChange::Removed(entry.records()));
         }
     }
 
