@@ -5,6 +5,7 @@
  * separated by colons FAIL_AT      which of them fails, from 1; 0: none FAIL_ERRNO   with which
  * error FAIL_FOREVER if set, all later ones too FAIL_TRACE   a file to which each call is appended:
  * "name path" FAIL_NOTE    a file to which the first call that fails is appended, in the same way
+ * FAIL_NAMES   if set, only these calls; each name has a space before and after it
  */
 #define _GNU_SOURCE
 #include <dirent.h>
@@ -42,8 +43,15 @@ static int is_meant(const char *path) {
     return 0;
 }
 
+static int is_named(const char *name) {
+    const char *names = getenv("FAIL_NAMES");
+    char word[32];
+    snprintf(word, sizeof word, " %s ", name);
+    return !names || strstr(names, word);
+}
+
 static int fails(const char *name, const char *path) {
-    if (!is_meant(path)) return 0;
+    if (!is_meant(path) || !is_named(name)) return 0;
     long n = atomic_fetch_add(&calls, 1) + 1;
     const char *trace = getenv("FAIL_TRACE");
     if (trace) append(trace, name, path);

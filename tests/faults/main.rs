@@ -27,8 +27,8 @@
 //! * Kills: Of the application, a receiver, a sidecar or a file's writers; during rotation, after
 //!   refusals or evictions, with two destinations and one of them down, while the flight recorder
 //!   overwrites or ships, in full shared memory; at each spool step, and again during recovery.
-//! * Disks: Power loss for each `spool.sync`; a failure of the n-th system call; full, read-only or
-//!   hung disks; tmpfs, ext4, XFS, btrfs, overlay and FUSE.
+//! * Disks: Power loss for each `spool.sync`, and of a relay; a failure of the n-th system call, or
+//!   of a relay's syncs; full, read-only or hung disks; tmpfs, ext4, XFS, btrfs, overlay and FUSE.
 //! * Files: Corrupted, deleted, truncated or moved spools; a truncated ring file; a state directory
 //!   restored from a copy.
 //! * Processes: `fork`, `_Fork`, `clone` and exec; short lifetimes; concurrent starts; a stopped
@@ -80,11 +80,13 @@ mod receiver_kill;
 mod receiver_start;
 mod recorder;
 mod refusals;
+mod relay;
 mod removed_files;
 mod row;
 mod shared_memory;
 mod sidecar;
 mod sizes;
 mod state_dir;
+mod sync_cost;
 mod syscalls;
 mod wrap;

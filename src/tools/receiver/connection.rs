@@ -189,6 +189,12 @@ impl Connection {
             && now.since(self.last_responded) >= NOTICE_INTERVAL
     }
 
+    /// Whether the connection has work that waits only for its held responses, so that no event
+    /// will announce it: requests that were left unread, or its close.
+    pub(crate) fn awaits_release(&self) -> bool {
+        self.replies.is_backed_up() || self.ended
+    }
+
     /// Returns the memory that the connection's buffers take.
     pub(crate) fn buffered_bytes(&self) -> usize {
         self.input.capacity() + self.replies.buffered_bytes()

@@ -4,7 +4,7 @@
 //! so later responses are held behind it, unless a relay has sent the client a [`notice`]. A held
 //! Produce response is encoded only on release, when the outcome of each of its batches is known.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use crate::outputs::kafka::broker;
@@ -107,6 +107,25 @@ impl Replies {
             }
         }
         Ok(())
+    }
+
+    /// For a relay: puts errors into the waiting responses for the batches that its spool has
+    /// `refused`, which are listed by number.
+    pub(crate) fn refuse(&mut self, refused: &BTreeMap<u64, ErrorCode>) {
+        let topics = self.held.iter_mut().flat_map(|held| match held {
+            Held::Produce(reply) => &mut reply.topics[..],
+            Held::Encoded(_) => &mut [],
+        });
+
+        for topic in topics {
+            for (partition, placed) in topic.partitions.iter_mut().zip(&mut topic.placed) {
+                if let Some(code) = placed.and_then(|placed| refused.get(&placed.base_offset)) {
+                    partition.outcome = Err(*code);
+                    // A later batch gets its number.
+                    *placed = None;
+                }
+            }
+        }
     }
 
     /// For a relay: makes waiting responses ready to send, in order, up to the first that has a
