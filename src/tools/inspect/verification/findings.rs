@@ -190,6 +190,13 @@ impl Findings {
         if is_empty { Verdict::Empty } else { verdict }
     }
 
+    /// Returns whether silent runs are all that keeps the verdict from being complete.
+    pub(crate) fn lacks_only_ends(&self) -> bool {
+        let Counts { pauses, expired_tails, unchecked, .. } = self.totals;
+        let has_other_doubts = self.is_partial() || pauses + expired_tails + unchecked > 0;
+        self.verdict() == Verdict::Unknown && !has_other_doubts
+    }
+
     /// Returns the verdict for one of the `services`.
     pub(crate) fn verdict_of(&self, service: &Counts) -> Verdict {
         let verdict = self.verdict_by(service);

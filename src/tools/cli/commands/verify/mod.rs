@@ -6,6 +6,7 @@ mod json;
 mod limits;
 mod on_host;
 mod page;
+mod running;
 mod table;
 mod watch;
 
@@ -157,7 +158,11 @@ pub(crate) fn run(arguments: &Arguments) -> Result<Outcome, Box<dyn Error>> {
     }
 
     let findings = check::run(arguments, stored, verifier, clock)?;
-    let text = if arguments.json { json::line(&findings)? } else { table::text(&findings)? };
+    let text = if arguments.json {
+        json::line(&findings)?
+    } else {
+        table::text(&findings, running::advice(&findings, arguments, clock.wall_ms()))?
+    };
     stdio::print(&text)?;
 
     if let Stored::Directories(dirs) = stored {

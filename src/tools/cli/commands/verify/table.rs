@@ -29,7 +29,8 @@ const FIRST_NUMBER: usize = 5;
 /// One instance, or the complete instances of one name.
 type Group<'a> = Vec<(&'a InstanceAccount, &'a Profile)>;
 
-pub(super) fn text(findings: &Findings) -> Result<String, fmt::Error> {
+/// `advice` takes the place of that for each service.
+pub(super) fn text(findings: &Findings, advice: Option<String>) -> Result<String, fmt::Error> {
     let mut out = String::new();
     let account = &findings.account;
     let Account { files, batches, records, bytes, .. } = account;
@@ -56,7 +57,10 @@ pub(super) fn text(findings: &Findings) -> Result<String, fmt::Error> {
     list_damage(&mut out, "torn end (never acknowledged)", &account.torn)?;
     list_damage(&mut out, "set aside", &account.set_aside)?;
 
-    write_faults(&mut out, findings)?;
+    match advice {
+        Some(advice) => writeln!(out, "\n{advice}")?,
+        None => write_faults(&mut out, findings)?,
+    }
     write_ended_services(&mut out, findings)?;
     for limit in limits::of(findings) {
         writeln!(out, "\n{limit}")?;
