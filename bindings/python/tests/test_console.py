@@ -222,6 +222,22 @@ def test_a_line_on_a_full_pipe_stays_whole_beside_another_writer():
     assert sizes == [len(long) + 1, *[6] * 100]
 
 
+def test_a_call_that_waits_for_a_full_pipe_leaves_its_stream_unlocked():
+    reading, writing = os.pipe()
+    with open(reading) as output, open(writing, "w") as stream, logging_to(stream) as (logger, _):
+        writer = threading.Thread(target=lambda: [logger.error("x" * 4000) for _ in range(20)])
+        writer.start()
+        wait_until(lambda: not select.select([], [writing], [], 0)[1], "the pipe is full")
+        # A signal handler's `print` and a forked child need the same lock.
+        flusher = threading.Thread(target=lambda: [stream.flush() for _ in range(100_000)])
+        flusher.start()
+        flusher.join(PATIENCE_SECONDS)
+        is_locked = flusher.is_alive()
+        assert [len(output.readline()) for _ in range(20)] == [4001] * 20
+        writer.join()
+    assert not is_locked
+
+
 def test_the_timeout_of_a_socket_ends_the_call():
     ours, peer = socket.socketpair()
     ours.settimeout(0.01)

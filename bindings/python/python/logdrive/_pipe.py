@@ -32,7 +32,7 @@ def writer_for(stream: Any) -> Callable[[str], None] | None:
         return None
 
     if _is_plain(stream):
-        return pipe.write_to_buffer
+        return pipe.write_bytes
     return None if pipe.is_blocking else pipe.write_to_stream
 
 
@@ -56,12 +56,18 @@ def _has_timeout(stream: Any) -> bool:
 
 
 def _is_plain(stream: Any) -> bool:
-    """Returns whether a stream only encodes each text, and passes it to its buffer."""
+    """Returns whether a stream only encodes each text, and passes it to its descriptor."""
     # An encoding that makes bytes of an empty text has a byte order mark.
     if type(stream) is not io.TextIOWrapper or "".encode(stream.encoding):
         return False
+    if type(_file_of(stream)) is not io.FileIO:
+        return False
     # No attribute shows the argument `newline`.
     return not any(isinstance(it, str) and it in ("\r", "\r\n") for it in gc.get_referents(stream))
+
+
+def _file_of(stream: Any) -> Any:
+    return stream.buffer.raw if type(stream.buffer) is io.BufferedWriter else stream.buffer
 
 
 def _wait_for_room(descriptor: int) -> None:
@@ -79,14 +85,20 @@ class _Pipe:
         # As last seen, because asking for each line would take a system call.
         self.is_blocking = os.get_blocking(stream.fileno())
 
-    def write_to_buffer(self, text: str) -> None:
-        """Unlike the text stream, its buffer reports a short write. Its lock keeps the line whole."""
+    def write_bytes(self, text: str) -> None:
+        """Unlike the text stream, the layers below it report a short write."""
         if "write" in vars(self._stream):
             # The application has patched the stream.
             return self.write_to_stream(text)
 
         self._flush()
-        write_all(self._stream.buffer, text.encode(self._stream.encoding, self._stream.errors))
+        data = text.encode(self._stream.encoding, self._stream.errors)
+        if len(data) <= select.PIPE_BUF:
+            # A pipe keeps it whole. The buffer's lock would stop a forked child or a signal handler.
+            return write_all(_file_of(self._stream), data)
+
+        # Only that lock keeps another thread's line out of a longer one.
+        write_all(self._stream.buffer, data)
         self._flush()
 
     def write_to_stream(self, text: str) -> None:
