@@ -491,3 +491,19 @@ def test_ctrl_c_ends_the_run_and_is_no_failure(programs, receiver, rings, set_up
     assert receiver.messages() == ["first", "last"]
     assert list(rings.rglob("arena")) == []
     receiver.verified()
+
+
+def test_ctrl_c_ends_the_run_after_the_finalizers(programs, receiver):
+    source = """
+        import logging, sys, logdrive
+        logging.root.addHandler(logdrive.Handler(sys.argv[1]))
+        class Pool:
+            def __del__(self, warning=logging.warning):
+                warning("closed")
+        pool = Pool()
+        logging.warning("first")
+        raise KeyboardInterrupt
+    """
+    assert run(programs, source, receiver.url(name="shop")).returncode == -signal.SIGINT
+    assert receiver.messages() == ["first", "closed"]
+    receiver.verified()

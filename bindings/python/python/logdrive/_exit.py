@@ -122,7 +122,15 @@ class _EndAfterInterrupt:
 
         # The program's own hook may exit with a status, for which the C library's handler ships the recorders.
         if _uncaught.is_plain(sys.excepthook) or all(client._recorder == "off" for client in clients()):
-            _end_all()
+            # Python clears `sys` after all other modules, whose finalizers may log.
+            vars(sys)["logdrive_end"] = _End()
+
+
+class _End:
+    """Ends the runs when it is freed."""
+
+    def __del__(self, end: Callable[[], None] = _native._end_at_exit) -> None:
+        end()
 
 
 class _Pause:
