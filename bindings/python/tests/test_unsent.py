@@ -57,6 +57,8 @@ CORRECT = [
     "ours = add(); apart(console()); apart(ours).info('GET /')",
     "add(level='ERROR'); apart(console()).info('GET /')",
     "add(warnings=False); apart(console()).info('GET /'); configure('console')",
+    "add(on_warning=id); apart(console()).info('GET /'); configure('console')",
+    "import warnings; warnings.simplefilter('ignore', logdrive.DeliveryWarning); add(); configure('console')",
     "add(sys.stdout); apart(console()).info('GET /'); configure('console')",
     "add(); logdrive.follow(sys.argv[1]); configure('console')",
 ]

@@ -91,7 +91,8 @@ def watch(handler: Any, is_configured: bool) -> None:
     global _polls
     # Any object can be among a logger's handlers.
     with contextlib.suppress(Exception):
-        if _has_server(handler) and handler.target._warns:
+        # A program with its own callback has asked for no text on standard error.
+        if _has_server(handler) and handler.target._warns and getattr(handler.target, "_on_warning", None) is None:
             _watches.append(_Watch(handler, is_configured))
             _polls = 0
 
@@ -139,7 +140,9 @@ def _report(problems: dict[str, str]) -> None:
     for kind in problems.keys() - _reported:
         _reported.add(kind)
         # Not by `warnings`, which can raise, or lead to the log that is not sent.
-        _warnings.write_to_real_stderr(f"logdrive: {problems[kind]}; use logdrive.follow(url) in place of the handler")
+        text = f"logdrive: {problems[kind]}; use logdrive.follow(url) in place of the handler"
+        if not _warnings.is_filtered(_warnings.DeliveryWarning(text), __name__):
+            _warnings.write_to_real_stderr(text)
 
 
 def _problems(is_exit: bool) -> dict[str, str]:

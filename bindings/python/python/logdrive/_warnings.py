@@ -37,7 +37,7 @@ def issue(warning: DeliveryWarning, stacklevel: int = 1) -> None:
     for _ in range(stacklevel):
         caller = caller.f_back or caller
     module = str(caller.f_globals.get("__name__"))
-    is_ignored = _is_ignored(warning, module)
+    is_ignored = is_filtered(warning, module)
     try:
         warnings.warn_explicit(warning, DeliveryWarning, caller.f_code.co_filename, caller.f_lineno, module)
     except Exception:
@@ -131,7 +131,7 @@ def _is_full(stream: Any) -> bool:
         return False
 
 
-def _is_ignored(warning: DeliveryWarning, module: str) -> bool:
+def is_filtered(warning: DeliveryWarning, module: str) -> bool:
     for action, message, category, source, _ in warnings.filters:
         if isinstance(warning, category) and _matches(message, str(warning)) and _matches(source, module):
             is_repeated = action == "once" and (str(warning), DeliveryWarning) in getattr(warnings, "onceregistry", ())
