@@ -56,7 +56,7 @@ public final class LogbackRouting extends Routing {
     return followable.keySet();
   }
 
-  /** Returns the followable appender of this name, or null. If several have it, the root logger's counts. */
+  /** Returns the followable appender of this name, or null. If several have it, the last that was found counts. */
   OutputStreamAppender<ILoggingEvent> appender(String name) {
     return followable.get(name);
   }
@@ -149,7 +149,7 @@ public final class LogbackRouting extends Routing {
       return;
     }
 
-    followable.putIfAbsent(route.appender(), writer);
+    followable.put(route.appender(), writer);
     if (route.masking.get() == null) {
       route.masking = () -> masking(writer.getEncoder());
     }
