@@ -219,7 +219,7 @@ final class Attachment {
     } else if (health == Health.HIDDEN) {
       String appender = attached.followed == null ? "logdrive's appender" : "the followed appender `" + attached.followed + "`";
       interrupt("the application has detached " + appender + ", so nothing is delivered unless another appender passes events to it");
-    } else if (health == Health.BROKEN && attached.followed == null) {
+    } else if (health == Health.BROKEN && (attached.followed == null || !root.isAttached())) {
       // That may be meant to turn delivery off, or go with new appenders that mask what ours would send.
       interrupt("nothing is delivered, because the application has detached or stopped logdrive's appender");
     } else if (health == Health.BROKEN && !replace(attached)) {
