@@ -112,6 +112,11 @@ final class Attachment {
     }
   }
 
+  /** Removes the appender once all other requests have ended, unless this one ends before them. */
+  static synchronized void requestRemovalLast(Object owner) {
+    REQUESTS.add(0, new Request(owner, null));
+  }
+
   /** Returns whether the owner had a request. The appender stays as it is. */
   static synchronized boolean forget(Object owner) {
     return REQUESTS.removeIf(request -> request.owner.get() == owner);
@@ -136,17 +141,16 @@ final class Attachment {
     return current != null && current.settings != null && !agree(current.settings, settings);
   }
 
-  /** Returns the settings of the newest context in the same hierarchy that wants the appender, or null. */
-  static synchronized Settings settingsOfHierarchy(ApplicationContext context) {
-    Settings newest = null;
+  /** Returns whether a context in the same hierarchy wants the appender. */
+  static synchronized boolean isWantedInHierarchy(ApplicationContext context) {
     for (Request request : REQUESTS) {
       Object owner = request.owner.get();
       boolean isRelated = owner instanceof ApplicationContext && topOf((ApplicationContext) owner) == topOf(context);
       if (isRelated && request.settings != null) {
-        newest = request.settings;
+        return true;
       }
     }
-    return newest;
+    return false;
   }
 
   private static ApplicationContext topOf(ApplicationContext context) {

@@ -98,13 +98,13 @@ public final class LogdriveListener implements ApplicationListener<SpringApplica
     boolean hasEarlyRequest = Attachment.forget(application);
     Settings settings = Settings.of(context.getEnvironment());
     boolean isTurnedOff = Settings.isTurnedOff(context.getEnvironment());
-    Settings inherited = Attachment.settingsOfHierarchy(context);
 
-    if (inherited != null && isTurnedOff) {
+    if (isTurnedOff && Attachment.isWantedInHierarchy(context)) {
       Attachment.warn(
           Settings.ENABLED + "=false is ignored in this Spring context, because its parent or a sibling delivers, and they share "
               + "one appender; set it in that context");
-      request(context, inherited);
+      Attachment.requestRemovalLast(context);
+      releaseAtClose(context);
     } else if (settings != null && attachOrExplain(application, settings)) {
       request(context, settings);
       warnOfSettings(context.getEnvironment(), settings);
@@ -152,7 +152,10 @@ public final class LogdriveListener implements ApplicationListener<SpringApplica
       Attachment.warn("a process has one appender, so while this Spring context is open, the records of earlier ones " + effect);
     }
     Attachment.request(context, settings);
+    releaseAtClose(context);
+  }
 
+  private static void releaseAtClose(ConfigurableApplicationContext context) {
     // The first bean is destroyed last, whereas ContextClosedEvent precedes what the others log at their end.
     if (context.getBeanFactory() instanceof DefaultSingletonBeanRegistry) {
       ((DefaultSingletonBeanRegistry) context.getBeanFactory()).registerDisposableBean(RELEASE_BEAN, () -> Attachment.release(context));

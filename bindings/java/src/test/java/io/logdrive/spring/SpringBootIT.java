@@ -433,10 +433,10 @@ class SpringBootIT {
 
   @ParameterizedTest
   @ValueSource(booleans = {false, true})
-  void aSiblingDoesNotTurnOffAnEarlierOne(boolean hasBootstrapContext) throws Exception {
+  void aSiblingTurnsDeliveryOffOnlyAfterAnEarlierOneHasClosed(boolean hasBootstrapContext) throws Exception {
     runScenario("job.Hierarchy", "siblings", "-Dspring.cloud.bootstrap.enabled=" + hasBootstrapContext);
 
-    assertEquals(List.of("step: closed", "step: open"), steps());
+    assertEquals(List.of("step: open"), steps());
     assertEquals(1, warnings(HIERARCHY_WARNING), this::output);
   }
 
