@@ -291,7 +291,7 @@ impl FileSystem {
 
         // SAFETY: the call returned 0, so it filled in the structure.
         let status = unsafe { status.assume_init() };
-        let block_bytes = u64::try_from(status.f_bsize).unwrap_or(0);
+        let block_bytes = os::block_bytes(&status);
         Ok(FileSystem {
             kind: FileSystemKind::from_magic(status.f_type as u64),
             free_bytes: block_bytes.saturating_mul(status.f_bavail),
@@ -472,6 +472,23 @@ mod tests {
         assert_eq!(errno(sync_directory(Path::new("/proc"))), Some(libc::EINVAL));
         assert_eq!(errno(sync_parents(Path::new("/proc/self"))), Some(libc::EINVAL));
         for_each_parent(Path::new("/proc"), &mut |_| panic!("another file system")).unwrap();
+    }
+
+    #[cfg(target_os = "linux")]
+    #[test]
+    fn sizes_do_not_depend_on_the_preferred_transfer_size() {
+        let as_on_virtiofs = FileSystem::query(|status| {
+            // SAFETY: `status` has room for the structure, for which zeros are valid.
+            let status = unsafe {
+                status.write_bytes(0, 1);
+                &mut *status
+            };
+            (status.f_bsize, status.f_frsize) = (1 << 20, 4096);
+            (status.f_blocks, status.f_bavail) = (65_536, 256);
+            0
+        });
+        let FileSystem { free_bytes, total_bytes, .. } = as_on_virtiofs.unwrap();
+        assert_eq!((free_bytes, total_bytes), (1 << 20, 256 << 20));
     }
 
     #[test]

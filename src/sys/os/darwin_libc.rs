@@ -54,3 +54,8 @@ pub(crate) fn run_id() -> u64 {
     unsafe { libc::proc_pidinfo(libc::getpid(), libc::PROC_PIDTBSDINFO, 0, buffer, bytes) };
     info.pbi_start_tvsec * 1_000_000 + info.pbi_start_tvusec
 }
+
+/// Returns the unit of the block counts in `status`.
+pub(crate) fn block_bytes(status: &libc::statfs) -> u64 {
+    status.f_bsize.into()
+}

@@ -40,3 +40,9 @@ pub(crate) fn run_id() -> u64 {
     // The bytes also seed the stack protector, so only a short hash of them is exposed.
     random.map_or(0, |bytes| twox_hash::XxHash32::oneshot(0, bytes).into())
 }
+
+/// Returns the unit of the block counts in `status`. `f_bsize` is only the preferred size of a
+/// transfer, which is 1 MiB on virtiofs.
+pub(crate) fn block_bytes(status: &libc::statfs) -> u64 {
+    status.f_frsize as u64
+}
