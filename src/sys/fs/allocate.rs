@@ -73,7 +73,8 @@ pub(in crate::sys) fn preallocate(file: &File, bytes: u64) -> io::Result<()> {
 
     let allocated = allocate_in_pieces(length, |at, length| os::allocate(file, at, length));
     match allocated.as_ref().map_err(io::Error::raw_os_error) {
-        Err(Some(libc::EOPNOTSUPP | libc::ENOSYS)) => write_zeros(file, bytes),
+        // A sandbox's filter of system calls answers with `EPERM`.
+        Err(Some(libc::EOPNOTSUPP | libc::ENOSYS | libc::EPERM)) => write_zeros(file, bytes),
         _ => allocated,
     }
 }
