@@ -17,7 +17,7 @@ declare -A system_packages=(
     # Clang 19 is the first compiler of Debian 12 with <format>.
     [clang]='clang clang-19 libc++-19-dev libc++abi-19-dev'
     [faketime]=libfaketime
-    [file-systems]='e2fsprogs xfsprogs btrfs-progs fuse2fs fuse3'
+    [file-systems]='e2fsprogs xfsprogs btrfs-progs fuse2fs fuse3 bindfs'
     [haproxy]=haproxy
     [image]='skopeo umoci ca-certificates'
     [java]='openjdk-17-jdk-headless maven'

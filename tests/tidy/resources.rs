@@ -110,6 +110,7 @@ const FILES: &[(&str, &[&str])] = &[
     ("sys/fs/directory.rs", &["the control file, for commands"]),
     ("sys/fs/file_lock.rs", &["a lock file, for its caller"]),
     ("sys/fs/lock.rs", &["a slot's lock"]),
+    ("sys/fs/owner.rs", &["the trial file that shows a volume's forced owner"]),
     ("sys/os/linux.rs", &["the memory file of the level filters"]),
 ];
 

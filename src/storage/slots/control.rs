@@ -22,6 +22,7 @@ use std::time::Duration;
 
 use crate::primitives::checksum::crc32c;
 use crate::sys::fs::file;
+use crate::sys::fs::owner::has_forced_owner;
 use crate::sys::time::uptime;
 
 /// The name of the file through which commands such as `logdrive level` send requests to an
@@ -87,7 +88,8 @@ pub(crate) fn read(path: &Path, user: u32) -> io::Result<Vec<Request>> {
     if !metadata.is_file() {
         return Err(invalid("it is not a regular file"));
     }
-    if ![user, 0].contains(&metadata.uid()) || metadata.mode() & 0o022 != 0 {
+    let is_trusted = [user, 0].contains(&metadata.uid()) || has_forced_owner(path, &metadata);
+    if !is_trusted || metadata.mode() & 0o022 != 0 {
         return Err(invalid("another user can write it"));
     }
 

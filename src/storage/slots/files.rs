@@ -21,6 +21,7 @@
 //! | `quarantine/` | Unrecognized files, and corrupt ranges. It is never deleted automatically. |
 //! | `@slots/looked-*` | Its modification time is that of the last scan for orphans, or warning |
 //! | `@slots/client-NAME` | Nothing. The slots are of one of several destinations of `NAME`. |
+//! | `.owner-*` | Nothing. It is removed at once, and shows whether a volume forces an owner. |
 //! | `@figures/<instance>` | Statistics as JSON, written every second |
 //! | `@ended/` | For `logdrive metrics`: the statistics of exited processes, and sums by name |
 //! | `dead-letters/` | Files in the receiver's format |

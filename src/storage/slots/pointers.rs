@@ -18,6 +18,7 @@ use crate::primitives::ids::Moment;
 use crate::primitives::{checksum, sort};
 use crate::storage::slots::files::read_names;
 use crate::sys::fs::file;
+use crate::sys::fs::owner::DEFAULT_DIR_PREFIX;
 
 /// The parent of each user's directory of pointers.
 pub(crate) const PARENT: &str = "/var/tmp";
@@ -30,7 +31,7 @@ const REFRESH_INTERVAL: Duration = Duration::from_secs(24 * 3600);
 
 /// Returns the directory of this user's pointers.
 pub(crate) fn own_dir() -> PathBuf {
-    Path::new(PARENT).join(format!("logdrive-{}", file::effective_user()))
+    Path::new(PARENT).join(format!("{DEFAULT_DIR_PREFIX}{}", file::effective_user()))
 }
 
 /// The directories of a client that has a `spool.dir`. With `state.dir`, both are the same.

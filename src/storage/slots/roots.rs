@@ -14,6 +14,7 @@ use crate::storage::slots::listing::Listing;
 use crate::storage::spool::BLOCK_BYTES;
 use crate::storage::spool::ledger::LEDGER_FILE;
 use crate::sys::fs::file::{self, FileSystem};
+use crate::sys::fs::owner::DEFAULT_DIR_PREFIX;
 use crate::sys::process;
 
 /// The most entries of a volume that a starting client examines. They may be the application's.
@@ -164,8 +165,8 @@ pub(crate) fn default_root() -> PathBuf {
 /// owns the usual directory, `outside` is appended to the name. It is our user ID in the parent
 /// user namespace.
 fn own_root_in(parent: &Path, user: u32, outside: &str) -> PathBuf {
-    let usual = parent.join(format!("logdrive-{user}"));
-    let other = parent.join(format!("logdrive-{user}-{outside}"));
+    let usual = parent.join(format!("{DEFAULT_DIR_PREFIX}{user}"));
+    let other = parent.join(format!("{DEFAULT_DIR_PREFIX}{user}-{outside}"));
     let owner = |path: &Path| fs::symlink_metadata(path).map(|metadata| metadata.uid()).ok();
     let is_taken = owner(&usual).is_some_and(|owner| owner != user);
 

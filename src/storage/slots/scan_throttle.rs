@@ -5,7 +5,6 @@
 //! file is missing, every process scans.
 
 use std::fs;
-use std::os::unix::fs::MetadataExt;
 use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
 
@@ -13,7 +12,7 @@ use crate::config::Destination;
 use crate::primitives::checksum;
 use crate::storage::slots::files::SCAN_MARK_PREFIX;
 use crate::storage::slots::{FoundSlot, SlotDirs};
-use crate::sys::fs::file;
+use crate::sys::fs::owner;
 
 /// Decides whether this process performs its next periodic scan for orphaned spools, or skips it
 /// because another process has just scanned.
@@ -55,7 +54,7 @@ impl ScanThrottle {
 
     /// A scan by another user does not count, because it cannot adopt this user's orphans.
     fn scanned_at(&self) -> Option<SystemTime> {
-        let mark = fs::metadata(&self.mark).ok().filter(|it| it.uid() == file::effective_user())?;
+        let mark = fs::metadata(&self.mark).ok().filter(|it| owner::is_own(&self.mark, it))?;
         mark.modified().ok()
     }
 }

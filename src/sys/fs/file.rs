@@ -12,6 +12,7 @@ use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt, PermissionsE
 use std::path::Path;
 use std::time::Duration;
 
+use crate::sys::fs::owner;
 use crate::sys::os;
 
 /// When written data is synced to the disk.
@@ -50,7 +51,7 @@ pub fn create_private_directory(path: &Path) -> io::Result<()> {
     check_private_directory(path)
 }
 
-/// Checks that this user owns the directory `path`, and removes any permissions of others.
+/// Checks that this user [owns](owner) the directory `path`, and removes any permissions of others.
 /// Kubernetes grants a volume's group access (`fsGroup`) each time a pod starts.
 ///
 /// # Errors
@@ -66,13 +67,17 @@ pub(crate) fn check_private_directory(path: &Path) -> io::Result<()> {
 
     let directory = open_directory(path)?;
     let metadata = directory.metadata()?;
-    if metadata.uid() != effective_user() {
+    if !owner::is_own(path, &metadata) {
         let owner = metadata.uid();
         return Err(denied(format!("{} belongs to user {owner}, not to us", path.display())));
     }
 
     if metadata.mode() & 0o077 != 0 {
-        directory.set_permissions(Permissions::from_mode(0o700))?;
+        let closed = directory.set_permissions(Permissions::from_mode(PRIVATE_MODE));
+        // A volume that forces the owner may force the permissions too.
+        if metadata.uid() == effective_user() {
+            closed?;
+        }
     }
     Ok(())
 }
@@ -397,7 +402,7 @@ pub(crate) fn open_own_file(path: &Path) -> io::Result<File> {
 
 /// Fails unless the file at `path`, which has `metadata`, is a regular one that this user owns.
 pub(in crate::sys) fn check_own_file(metadata: &Metadata, path: &Path) -> io::Result<()> {
-    if !metadata.is_file() || metadata.uid() != effective_user() {
+    if !metadata.is_file() || !owner::is_own(path, metadata) {
         return Err(denied(format!("{} is not a regular file of ours", path.display())));
     }
     Ok(())

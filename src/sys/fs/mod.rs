@@ -12,6 +12,7 @@ pub(crate) mod file;
 pub(crate) mod file_id;
 pub(crate) mod file_lock;
 pub(crate) mod lock;
+pub(crate) mod owner;
 #[cfg(feature = "cli")]
 pub(crate) mod pipe;
 pub(crate) mod reopen;

@@ -300,7 +300,9 @@ fn rewrite(root: &Path, name: &str, keys: &[&str], added: &[Request]) -> io::Res
     let directory = Directory::open(root)?.subdirectory(name)?;
     let owner = directory.owner()?;
     let user = file::effective_user();
-    if user != 0 && ![user, 0].contains(&owner) {
+    let path = root.join(name);
+    let is_own = || path.symlink_metadata().is_ok_and(|it| crate::sys::fs::owner::is_own(&path, &it));
+    if user != 0 && owner != 0 && !is_own() {
         return Err(io::Error::other(format!("it belongs to user {owner}; run as that user")));
     }
 
@@ -315,7 +317,7 @@ fn rewrite(root: &Path, name: &str, keys: &[&str], added: &[Request]) -> io::Res
 
     // A damaged file is replaced.
     let author = if user == 0 { owner } else { user };
-    let mut requests = active_requests(&root.join(name), author).unwrap_or_default();
+    let mut requests = active_requests(&path, author).unwrap_or_default();
     requests.retain(|request| !keys.contains(&request.key.as_str()));
     requests.extend_from_slice(added);
 
