@@ -22,7 +22,7 @@ use crate::pipeline::{StartError, sender};
 use crate::primitives::clock::Clock;
 use crate::ring::Arena;
 use crate::stats::Counters;
-use crate::storage::slots::{Slot, SlotDirs};
+use crate::storage::slots::{Slot, SlotDirs, SlotError};
 use crate::storage::spool;
 use crate::sys::fs::descriptor;
 use crate::sys::signal::signal_handlers;
@@ -91,7 +91,7 @@ impl Stores {
             let share = TmpfsBudget::of(slot.spool_dir());
             let options = prepare::spool_options_within(share, &slot, settings);
             let added = add(&slot, share)?;
-            let spool = spool::create(slot.spool_dir(), slot.instance(), &options)?;
+            let spool = create_spool(&slot, &options)?;
             Ok((poller, credentials, options, spool, added))
         };
 
@@ -201,4 +201,20 @@ impl Stores {
         });
         (self.writer, sender, adoption)
     }
+}
+
+/// Creates the spool of `slot`. Without its directory, the spool itself would report only that the
+/// directory is missing, and not why.
+fn create_spool(
+    slot: &Slot,
+    options: &spool::Options,
+) -> Result<(spool::Writer, spool::Reader), StartError> {
+    let created = spool::create(slot.spool_dir(), slot.instance(), options);
+    let Some(source) = slot.spool_dir_error() else { return Ok(created?) };
+
+    let Ok((writer, reader)) = created else {
+        return Err(SlotError::Io { path: slot.spool_dir().to_owned(), source }.into());
+    };
+    writer.disk_status().set_why_memory_mode(&source);
+    Ok((writer, reader))
 }

@@ -24,7 +24,7 @@ use crate::pipeline::threads::{BatcherParts, Threads};
 use crate::primitives::clock::Clock;
 use crate::ring::{Arena, Registry};
 use crate::stats::Counters;
-use crate::storage::slots::{Scan, Slot, SlotDirs};
+use crate::storage::slots::{Fallback, Scan, Slot, SlotDirs};
 
 /// One destination of a client that is starting. Its slot, spool and encoder exist, but it is not
 /// connected to the rings yet.
@@ -37,6 +37,16 @@ pub(super) struct Prepared {
     needs_recovery: bool,
     encoder: Box<Encoder>,
     new_encoder: NewEncoder,
+}
+
+/// What the destinations of a client share during one attempt to create their files.
+pub(super) struct Attempt {
+    pub(super) scan: Scan,
+    pub(super) descriptors: Descriptors,
+    /// Set in the second attempt.
+    pub(super) fallback: Option<Fallback>,
+    /// Those of each destination. They outlast an attempt, which may have evicted records.
+    pub(super) counters: Vec<Arc<Counters>>,
 }
 
 /// Creates further files in a new slot (see [`Stores::make`]).
@@ -52,8 +62,8 @@ pub(super) struct Branch {
 }
 
 impl Prepared {
-    /// Creates a destination's slot, spool and encoder. `add` is called once the slot exists and
-    /// before the spool does, to create further files such as the arena.
+    /// Creates the slot, spool and encoder of the destination `index`. `add` is called once the
+    /// slot exists and before the spool does, to create further files such as the arena.
     ///
     /// `pid` is the process ID to attach to the records, or `None` if they come from other
     /// processes.
@@ -63,23 +73,24 @@ impl Prepared {
     /// up. `.ci/c-package` measures the total.
     pub(super) fn new(
         settings: Arc<Settings>,
+        index: usize,
         clock: Clock,
         pid: Option<u32>,
         local_output: Option<Arc<LocalOutput>>,
-        scan: &mut Scan,
-        descriptors: Descriptors,
+        attempt: &mut Attempt,
         add: &mut AddFiles<'_>,
     ) -> Result<Self, StartError> {
-        let slot_dirs = SlotDirs::of(&settings).with_former_names(scan);
-        let counters = Arc::<Counters>::default();
+        let Attempt { scan, descriptors, fallback, counters } = attempt;
+        let slot_dirs = SlotDirs::of(&settings).with_former_names(scan).with_fallback(*fallback);
+        let counters = counters[index].clone();
         let was_vacant = slot_dirs.inventory(scan).is_vacant();
-        if !was_vacant {
+        if !was_vacant && fallback.is_none() {
             reclaim::run(&slot_dirs, scan, &settings, &clock, &counters.batch);
         }
 
         let topic_metadata = prepare::topic_metadata(&settings);
         let encoder = Box::new(Encoder::new(settings.clone(), topic_metadata.clone(), pid)?);
-        let (stores, ()) = Stores::make(&slot_dirs, &settings, descriptors, add)?;
+        let (stores, ()) = Stores::make(&slot_dirs, &settings, *descriptors, add)?;
         let needs_recovery = !was_vacant && slot_dirs.inventory(scan).needs_recovery();
 
         let tracker = FlushTracker::default();

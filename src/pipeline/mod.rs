@@ -45,14 +45,14 @@ use thiserror::Error;
 use crate::batch::LevelError;
 use crate::config::Settings;
 use crate::pipeline::batcher::source::{RecordSource, Rings};
-use crate::pipeline::branch::{Branch, Prepared};
+use crate::pipeline::branch::Branch;
 use crate::pipeline::control::Controlled;
 use crate::pipeline::credentials::CredentialsError;
 use crate::pipeline::flush::Flusher;
 use crate::pipeline::log_files::LogFiles;
 pub(crate) use crate::pipeline::log_files::{HeldLogFiles, rotate_on_open};
 pub(crate) use crate::pipeline::predecessor::Predecessor;
-use crate::pipeline::shared::prepare;
+use crate::pipeline::shared::prepare::{self, NewArena};
 use crate::pipeline::shared::warnings::Warnings;
 use crate::pipeline::stop::Stopping;
 use crate::pipeline::telemetry::Telemetry;
@@ -80,6 +80,7 @@ pub(crate) mod flush;
 mod log_files;
 mod losses;
 mod predecessor;
+mod preparation;
 mod recovery;
 pub(crate) mod relay;
 mod sender;
@@ -206,57 +207,6 @@ pub(crate) fn private_arena(settings: &Settings) -> Result<Arena, StartError> {
     arena.map_err(StartError::io("map the rings"))
 }
 
-/// Creates the slot, spool and encoders of each destination, and the arena that they share. Returns
-/// the destinations in order, the arena and its options. A failure leaves no files behind.
-fn prepare_branches(
-    direct: &DirectWriter,
-    clock: Clock,
-    pid: Option<u32>,
-    mut scan: Scan,
-    descriptors: Descriptors,
-) -> Result<(Vec<Prepared>, Arena, ring::Options), StartError> {
-    let settings = &direct.settings;
-    let has_direct_writes = settings.has_direct_writes();
-    let mut branches = Vec::<Prepared>::new();
-    let mut arena = None;
-
-    // The main destination comes last, because its arena names the instances of the others.
-    for (index, settings) in settings.each_destination().iter().enumerate().rev() {
-        let prepared = Prepared::new(
-            settings.clone(),
-            clock,
-            pid,
-            direct.output(index),
-            &mut scan,
-            descriptors,
-            &mut |slot, share| {
-                if index == 0 {
-                    let destination_info = |it: &Prepared| {
-                        prepare::destination_info(&it.stores.slot, &it.shared.settings)
-                    };
-                    let additional = Vec::from_iter(branches.iter().map(destination_info));
-                    let made =
-                        prepare::make_arena(slot, settings, &additional, has_direct_writes, share);
-                    arena = Some(made.map_err(StartError::io("map the rings"))?);
-                }
-                Ok(())
-            },
-        );
-        match prepared {
-            Ok(prepared) => branches.insert(0, prepared),
-            Err(error) => {
-                for branch in branches {
-                    branch.stores.discard();
-                }
-                return Err(error);
-            }
-        }
-    }
-
-    let (arena, options) = arena.expect("there is a main destination");
-    Ok((branches, arena, options))
-}
-
 impl Pipeline {
     /// Creates the slots, the arena and the spools. It accesses the disk, but not the network, and
     /// a failure leaves no files behind.
@@ -315,8 +265,8 @@ impl Pipeline {
         let pid = (others.is_empty() && !settings.client.reads_pipes).then(std::process::id);
         let scan = Scan::default();
         let of_earlier_runs = survey::new_warnings(&settings, former_roots, &scan);
-        let (mut prepared, arena, options) =
-            prepare_branches(direct, clock, pid, scan, descriptors)?;
+        let (mut prepared, NewArena { arena, options, .. }) =
+            preparation::prepare_branches(direct, clock, pid, scan, descriptors)?;
         let lacks_descriptors = arena.is_private() && descriptor::are_used_up();
         let arena = Arc::new(arena);
 

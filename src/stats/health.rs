@@ -35,6 +35,7 @@ use crate::stats::delivery::Delivery;
 use crate::stats::losses::{LossKind, LossReason, Losses};
 use crate::stats::onset::{GRACE, Onset};
 use crate::stats::problem::{Problem, ProblemKind};
+use crate::stats::storage::StorageErrors;
 use crate::stats::{OBSTACLES_MAX, ReceiverStats, SenderStats, Snapshot};
 use crate::sys::fs::descriptor;
 
@@ -56,6 +57,7 @@ pub(crate) struct Observation<'a> {
     pub delivery: &'a Delivery,
     /// A sidecar's sources that cannot work, each with its cause.
     pub failed_sources: &'a [String],
+    pub storage_errors: &'a StorageErrors,
 }
 
 /// Derives a client's problems from its statistics. It keeps state between checks, to tell lasting
@@ -124,7 +126,7 @@ impl HealthCheck {
 
         problems.extend(self.spool_usage(observed, now));
         problems.extend(self.recent_losses(observed, now));
-        let hazards = hazards(stats).into_iter().filter(|hazard| hazard.is_current);
+        let hazards = hazards(stats, observed.storage_errors).into_iter().filter(|hazard| hazard.is_current);
         problems.extend(hazards.map(|hazard| Problem::new(hazard.kind, hazard.message)));
         let web_page = observed.delivery.web_page_warning();
         problems.extend(web_page.map(|message| Problem::new(ProblemKind::Errors, message)));
@@ -250,52 +252,69 @@ pub(super) fn cause(sender: &SenderStats) -> Option<String> {
 /// memory.
 pub(super) struct Hazard {
     kind: ProblemKind,
-    pub message: &'static str,
-    /// How many times the condition has arisen. It is 0 or 1 for a permanent condition.
+    /// Tells the conditions apart, since the message of one can change.
+    pub name: &'static str,
+    pub message: String,
+    /// How many times the condition has arisen. It is 1 for a permanent condition.
     pub total: u64,
     is_current: bool,
 }
 
-pub(super) fn hazards(stats: &Snapshot) -> [Hazard; 4] {
-    let lasting = |is_current: bool, message| Hazard {
-        kind: ProblemKind::Unsafe,
-        message,
-        total: is_current.into(),
-        is_current,
-    };
-    let (no_spool, no_ring_file) = if descriptor::were_exhausted() {
-        (
-            "cannot write the spool, so a crash would lose records; the process has too many open \
-             files, so raise its limit (ulimit -n) or open fewer clients",
-            "cannot create the ring file, so a crash would lose recent records; the process has too \
-             many open files, so raise its limit (ulimit -n) or open fewer clients",
-        )
-    } else {
-        (
-            "cannot write the spool, so a crash would lose records; free space or set spool.dir",
-            "cannot create the ring file, so a crash would lose recent records; enlarge /dev/shm \
-             or set ring.dir; with state.dir, free space there",
-        )
-    };
+impl Hazard {
+    fn lasting(name: &'static str, message: &str) -> Self {
+        let message = message.to_owned();
+        Self { kind: ProblemKind::Unsafe, name, message, total: 1, is_current: true }
+    }
+}
 
-    [
-        Hazard {
+/// Returns the conditions that have arisen.
+pub(super) fn hazards(stats: &Snapshot, errors: &StorageErrors) -> Vec<Hazard> {
+    let mut hazards = Vec::new();
+    if stats.spool_memory_mode || stats.spool_memory_entries > 0 {
+        let root = errors.spool_root.to_string_lossy();
+        let place = if root.is_empty() { String::new() } else { format!(" in {root}") };
+        let risk = format!("cannot write the spool{place}, so a crash would lose records");
+        hazards.push(Hazard {
             kind: ProblemKind::NoDisk,
-            message: no_spool,
+            name: "spool",
+            message: with_error(&risk, &errors.spool),
             total: stats.spool_memory_entries,
             is_current: stats.spool_memory_mode,
-        },
-        lasting(stats.arena_is_private, no_ring_file),
-        lasting(
-            stats.arena_is_lost,
-            "the ring file was truncated, and an unknown number of recent records was lost",
-        ),
-        lasting(
-            stats.spool_is_ephemeral(),
-            "systemd deletes the spool of a dynamic user when the service stops; set \
-             StateDirectory= in the unit and point spool.dir into it",
-        ),
-    ]
+        });
+    }
+
+    if stats.arena_is_private {
+        let risk = "cannot create the ring file, so a crash would lose recent records";
+        hazards.push(Hazard::lasting("private", &with_error(risk, &errors.rings)));
+    }
+    if let Some(message) = &errors.fallback {
+        hazards.push(Hazard::lasting("fallback", message));
+    }
+    if stats.arena_is_lost {
+        // On a copy-on-write file system, even a write to allocated space needs a new block.
+        let message = "the ring file was truncated or its disk was full, and an unknown number of \
+                       recent records was lost";
+        hazards.push(Hazard::lasting("truncated", message));
+    }
+    if stats.spool_is_ephemeral() {
+        let message = "systemd deletes the spool of a dynamic user when the service stops; set \
+                       StateDirectory= in the unit and point spool.dir into it";
+        hazards.push(Hazard::lasting("ephemeral", message));
+    }
+    hazards
+}
+
+fn with_error(risk: &str, error: &str) -> String {
+    if error.is_empty() {
+        return risk.to_owned();
+    }
+    if descriptor::is_exhaustion(error) {
+        return format!(
+            "{risk}; the process has too many open files, so raise its limit (ulimit -n) or open \
+             fewer clients"
+        );
+    }
+    format!("{risk}: {error}")
 }
 
 pub(crate) fn records(count: u64) -> String {
@@ -335,6 +354,7 @@ mod tests {
                 blocked: &[],
                 delivery: &delivery,
                 failed_sources: &[],
+                storage_errors: &StorageErrors::default(),
             };
             let problems = check.assess(&observed, Moment(0).after(Duration::from_secs(second)));
             let state = problems.first().map_or("ok", |problem| problem.kind.name());

@@ -17,6 +17,7 @@ use crate::stats::health::{HealthCheck, Observation};
 use crate::stats::losses::{Losses, Scope};
 use crate::stats::problem::Problem;
 use crate::stats::records::RecordCounts;
+use crate::stats::storage::StorageErrors;
 use crate::sys::sync::mutex::Mutex;
 
 pub(crate) mod advice;
@@ -32,6 +33,7 @@ pub(crate) mod monitor;
 mod onset;
 pub(crate) mod problem;
 pub(crate) mod records;
+pub(crate) mod storage;
 
 /// A counter that any thread may update.
 #[doc(hidden)]
@@ -277,6 +279,7 @@ pub struct Counters {
     delivery: Mutex<(Delivery, Moment)>,
     health_check: Mutex<HealthCheck>,
     notices: Mutex<VecMap<Notice, String>>,
+    pub(crate) storage_errors: Mutex<StorageErrors>,
     /// A sidecar's sources that cannot work, each with its cause.
     pub(crate) failed_sources: Mutex<Vec<String>>,
     /// Input that a sidecar refused or dropped.
@@ -355,6 +358,7 @@ impl Counters {
     pub(crate) fn assess(&self, stats: Snapshot, room_bytes: Option<u64>, now: Moment) -> Health {
         let blocked = self.blocked(now);
         let failed_sources = self.failed_sources.lock().clone();
+        let storage_errors = self.storage_errors.lock().clone();
         let (mut delivery, taken_at) = self.delivery.lock().clone();
         delivery.lag = delivery.lag.map(|lag| lag.saturating_add(now.since(taken_at)));
         // The sender publishes `delivery` first, so it has a reason for each loss in `stats`.
@@ -367,6 +371,7 @@ impl Counters {
             blocked: &blocked,
             delivery: &delivery,
             failed_sources: &failed_sources,
+            storage_errors: &storage_errors,
         };
         let problems = self.health_check.lock().assess(&observed, now);
 
@@ -380,6 +385,7 @@ impl Counters {
             delivery,
             problems,
             notices,
+            storage_errors,
             adopted_unreported,
             recovery_failures,
             recovery_failure: self.batch.recovery_failure.lock().clone(),
@@ -411,6 +417,7 @@ pub(crate) struct Health {
     pub delivery: Delivery,
     /// The latest message of each kind.
     pub notices: VecMap<Notice, String>,
+    pub storage_errors: StorageErrors,
     /// Log calls that were refused in dead processes whose spools this client adopted, and that
     /// those processes had not yet reported.
     pub adopted_unreported: u64,

@@ -74,7 +74,6 @@ impl Monitor {
 
     /// Returns the warnings that are due.
     pub(crate) fn check(&mut self, health: &Health, now: Moment, check: Check) -> Vec<Warning> {
-        let stats = &health.stats;
         let mut warnings = match check {
             Check::Periodic => self.check_delivery(health, now),
             Check::Final { .. } => Vec::new(),
@@ -93,9 +92,9 @@ impl Monitor {
             }
         }
 
-        for hazard in health::hazards(stats) {
-            if self.take_unreported(Subject::Hazard(hazard.message), hazard.total, now, check) > 0 {
-                warn(WarningKind::CrashSafety, 0, hazard.message.to_owned());
+        for hazard in health::hazards(&health.stats, &health.storage_errors) {
+            if self.take_unreported(Subject::Hazard(hazard.name), hazard.total, now, check) > 0 {
+                warn(WarningKind::CrashSafety, 0, hazard.message);
             }
         }
         self.check_losses(health, now, check, &mut warn);

@@ -35,6 +35,8 @@ impl DurabilityWarnings {
     pub(crate) fn new(shared: &DestinationContext, spool: &Arc<DiskStatus>, slot: &Slot) -> Self {
         let spool = Arc::clone(spool);
         let spool_root = root_of(slot.spool_dir());
+        shared.counters.storage_errors.lock().spool_root.clone_from(&spool_root);
+
         let notifier = shared.notifier.clone();
         let durability = Self { notifier, spool, spool_root, fallbacks_reported: 0 };
 
@@ -66,7 +68,7 @@ impl DurabilityWarnings {
         let root = self.spool_root.display();
         self.warn(format!(
             "cannot write the spool in {root}: {why}; records are buffered in memory and will \
-             not survive kill -9; free space there or set spool.dir to a persistent directory"
+             not survive kill -9"
         ));
     }
 

@@ -40,6 +40,9 @@ const FORKED_INTERVAL: Duration = Duration::from_secs(3600);
 pub(crate) fn at_open(settings: &Settings) -> Vec<PathBuf> {
     if uses_pointers(settings) {
         erased::restore(&settings.service.name, &ring_root(settings));
+        if settings.has_rings_in_state_dir() {
+            erased::restore(&settings.service.name, &slots::default_root());
+        }
     }
     former_roots(settings)
 }
@@ -54,7 +57,7 @@ pub(crate) fn former_roots(settings: &Settings) -> Vec<PathBuf> {
     let ring_root = ring_root(settings);
     let mut roots = pointers::spool_roots(name, &ring_root);
     if settings.has_rings_in_state_dir() {
-        // The runs before `state.dir` had their rings in the default directory.
+        // The runs before `state.dir`, and those that could not use it, had their rings there.
         roots.extend(pointers::spool_roots(name, &slots::default_root()));
         roots.push(slots::default_root());
         // A new container has no pointers, but its volume may have been `spool.dir`'s parent.
@@ -162,7 +165,8 @@ pub(in crate::pipeline) fn left_behind_for_receivers(
         slot.notes.settings.is_some()
             && slot.destination.as_ref().is_some_and(Destination::may_take_ends)
             && survey.replacement(slot).is_some_and(|member| member.name == settings.client.name)
-            && survey.is_left_behind(slot)
+            // Adoption waits for the disk of a spool that is missing, which may be full.
+            && (survey.is_left_behind(slot) || !slot.spool_dir.exists())
     };
     let list = || survey.orphans().iter().filter(is_ours).map(|slot| slot.instance).collect();
     // Unwind safety: nothing is modified, and a corrupt slot must not keep a client from closing.
@@ -280,7 +284,9 @@ impl<'a> Survey<'a> {
 
     fn is_left_behind(&self, slot: &FoundSlot) -> bool {
         let root = slot.spool_root();
-        let is_searched = |heir| root == self.roots[0] || root == spool_root(&self.roots[0], heir);
+        let is_fallback = self.settings.has_rings_in_state_dir() && root == slots::default_root();
+        let is_searched =
+            |heir| is_fallback || root == self.roots[0] || root == spool_root(&self.roots[0], heir);
         let has_heir =
             self.heir(slot).is_some_and(is_searched) && !self.is_of_another_program(slot);
         // Without its spool root, as on a disk that is not mounted, nothing can deliver a slot.

@@ -28,7 +28,6 @@ use crate::ring::arena::budget::{Budget, Guarantee, Measurement};
 use crate::ring::{Arena, DestinationInfo};
 use crate::storage::slots::{Slot, SlotDirs};
 use crate::storage::{slots, spool};
-use crate::sys::fs::descriptor;
 use crate::sys::fs::file::FileSystem;
 use crate::sys::memory;
 use crate::sys::memory::mapping::Mapping;
@@ -95,6 +94,14 @@ pub(crate) fn recorder_bytes(settings: &Settings) -> usize {
     settings.ring.recorder.map_or(0, |_| settings.ring.recorder_bytes as usize)
 }
 
+/// The result of [`make_arena`].
+pub(crate) struct NewArena {
+    pub(crate) arena: Arena,
+    pub(crate) options: ring::Options,
+    /// Why the arena has no file, if it is in private memory.
+    pub(crate) failure: Option<io::Error>,
+}
+
 /// Creates the arena in the main destination's slot. `additional` are the other destinations.
 /// `spool_share` is the budget of the slot's spool directory, which may hold the arena too.
 pub(crate) fn make_arena(
@@ -103,7 +110,7 @@ pub(crate) fn make_arena(
     additional: &[DestinationInfo],
     has_direct_writes: bool,
     spool_share: Option<TmpfsBudget>,
-) -> io::Result<(Arena, ring::Options)> {
+) -> io::Result<NewArena> {
     let path = slot.arena_path();
     let mut destination_infos = [&[destination_info(slot, settings)], additional].concat();
     if has_direct_writes && !additional.is_empty() {
@@ -121,15 +128,14 @@ pub(crate) fn make_arena(
         let options = ring_options(settings, bytes.max(least));
         let header = (&destination_infos[..], recorder_bytes(settings));
         let created = create_arena(&path, header, &options, is_sparse, |_| Ok(()));
-        let arena = created.inspect_err(|error| descriptor::note_failure(error)).ok()?;
-        Some((arena, options))
+        created.map(|arena| NewArena { arena, options, failure: None })
     };
 
     // Only tmpfs allocates through a mapping reliably, and only there does a file cost memory.
     if let Some(share) = share.filter(|it| it.has_room() && settings.ring.bytes_max.is_none())
-        && let Some(made) = create(share.sparse_arena_bytes(), true)
+        && let Ok(made) = create(share.sparse_arena_bytes(), true)
     {
-        made.0.allocator().set_budget(share.ring_budget(dir, &made.0));
+        made.arena.allocator().set_budget(share.ring_budget(dir, &made.arena));
         return Ok(made);
     }
 
@@ -138,13 +144,13 @@ pub(crate) fn make_arena(
         None if settings.has_rings_in_state_dir() => Some(volume_arena_bytes(dir)),
         None => Some(ARENA_BYTES_MAX),
     });
-    if let Some(bytes) = whole
-        && let Some(made) = create(bytes, false)
-    {
-        return Ok(made);
-    }
+    let failure = match whole.map(|bytes| create(bytes, false)) {
+        Some(Ok(made)) => return Ok(made),
+        Some(Err(error)) => slot.ring_dir_error().unwrap_or(error),
+        None => io::Error::new(io::ErrorKind::StorageFull, "the rest is left for other programs"),
+    };
 
-    // Without room for a file, the arena uses private memory, which the statistics show.
+    // Without a file, the arena uses private memory, which the statistics show.
     let options = ring_options(settings, whole.unwrap_or(0).max(least));
     let arena = Arena::create_for(
         &destination_infos,
@@ -152,7 +158,26 @@ pub(crate) fn make_arena(
         &options,
         Mapping::anonymous,
     );
-    Ok((arena?, options))
+    Ok(NewArena { arena: arena?, options, failure: Some(failure) })
+}
+
+/// Describes the `error` that has prevented a file for the arena at `path`.
+pub(crate) fn describe_arena_failure(path: &Path, error: &io::Error) -> String {
+    use io::ErrorKind::{FileTooLarge, QuotaExceeded, StorageFull};
+
+    let slot_dir = path.parent().unwrap_or(path);
+    let root = slots::root_above(slot_dir).unwrap_or(slot_dir);
+    let shown = root.display();
+    match error.kind() {
+        StorageFull if root == slots::default_root() => format!(
+            "{shown} has no space for the rings: {error}; add shared memory (--shm-size in Docker, \
+             an emptyDir with medium: Memory in Kubernetes) or set ring.dir"
+        ),
+        StorageFull | QuotaExceeded | FileTooLarge => {
+            format!("{shown} has no space for the rings: {error}")
+        }
+        _ => format!("{shown}: {error}"),
+    }
 }
 
 /// Returns the default size of an arena in the slot directory `dir` on a volume. Thirty of them fit

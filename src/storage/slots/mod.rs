@@ -66,7 +66,7 @@ pub(crate) use roots::{
 };
 pub(crate) use scan_throttle::{ScanThrottle, claim_warning};
 pub(crate) use slot::{Slot, is_made};
-pub(crate) use slot_dirs::{SlotDirs, has_orphans, may_create_rings, needs_recovery};
+pub(crate) use slot_dirs::{Fallback, SlotDirs, has_orphans, may_create_rings, needs_recovery};
 pub(crate) use sources::{SourcesDir, keep_positions};
 #[cfg(feature = "cli")]
 pub(crate) use stats_file::{ENDED_DIR, ENDED_MAX};

@@ -55,6 +55,10 @@ pub(crate) struct Slot {
     backlog_marker: Option<BacklogMarker>,
     /// The file `slot` of root, which can still be written after the process has changed users.
     kept_slot_file: Option<Descriptor<File>>,
+    /// Why the spool directory could not be created with the slot.
+    pub(super) spool_dir_error: Option<io::Error>,
+    /// Why a separate ring directory could not be created with the slot.
+    pub(super) ring_dir_error: Option<io::Error>,
 }
 
 impl Slot {
@@ -78,7 +82,22 @@ impl Slot {
             spool_locks: Vec::new(),
             backlog_marker: None,
             kept_slot_file: None,
+            spool_dir_error: None,
+            ring_dir_error: None,
         }
+    }
+
+    /// Returns why the slot has begun without its spool directory.
+    pub(crate) fn spool_dir_error(&self) -> Option<io::Error> {
+        self.spool_dir_error.as_ref().map(copy_of)
+    }
+
+    /// Returns why the slot has begun without the directory of its arena.
+    pub(crate) fn ring_dir_error(&self) -> Option<io::Error> {
+        if self.ring_dir == self.spool_dir {
+            return self.spool_dir_error();
+        }
+        self.ring_dir_error.as_ref().map(copy_of)
     }
 
     pub(crate) fn instance(&self) -> InstanceId {
@@ -510,6 +529,10 @@ impl Drop for Slot {
             &names(&self.spool_dir, NO_OWNER, &self.notes),
         );
     }
+}
+
+fn copy_of(error: &io::Error) -> io::Error {
+    io::Error::new(error.kind(), error.to_string())
 }
 
 /// Returns whether the slot directory `dir` exists and has a file that records its owner.

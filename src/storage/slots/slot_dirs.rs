@@ -29,6 +29,14 @@ const CREATE_TRIES_MAX: u32 = 16;
 /// The number of a process's ancestors that wait for its records. Each costs a read in `/proc`.
 const ANCESTORS_MAX: usize = 6;
 
+/// What moves to the default directory if `state.dir` cannot be used.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Fallback {
+    Rings,
+    /// The rings, and the spool if that is in `state.dir` too.
+    Slot,
+}
+
 /// The directories that hold the slots of one application name.
 #[derive(Clone, Debug)]
 pub(crate) struct SlotDirs {
@@ -46,6 +54,9 @@ pub(crate) struct SlotDirs {
     notes: Notes,
     /// The client's other names that have slots for this destination's server.
     former_names: Vec<String>,
+    /// The pairs of a ring root and a spool root that a [`Fallback`], or the lack of one, may have
+    /// given to other runs. Empty without `state.dir`.
+    alternatives: Vec<(PathBuf, PathBuf)>,
 }
 
 impl SlotDirs {
@@ -65,13 +76,15 @@ impl SlotDirs {
             client: None,
             notes: Notes::default(),
             former_names: Vec::new(),
+            alternatives: Vec::new(),
         }
     }
 
     /// Returns the directories of a client with `settings`.
     pub(crate) fn of(settings: &Settings) -> Self {
         let spool_dir = settings.spool.dir.as_deref();
-        let mut slot_dirs = Self::new(ring_dir_of(settings), spool_dir, &settings.client.name);
+        let ring_dir = ring_dir_of(settings);
+        let mut slot_dirs = Self::new(ring_dir, spool_dir, &settings.client.name);
         slot_dirs.client = settings.role.as_ref().map(|role| role.client.clone());
 
         slot_dirs.searcher.service =
@@ -86,7 +99,26 @@ impl SlotDirs {
             settings.has_rings_in_state_dir() && spool_dir == Some(&slot_dirs.ring);
         slot_dirs.notes.rereads_input = settings.client.rereads_input;
         slot_dirs.notes.reads_pipes = settings.client.reads_pipes;
+
+        // A temporary client takes only what is in the directories that it was given.
+        if settings.has_rings_in_state_dir() && ring_dir.is_some() && !settings.client.is_temporary {
+            let (ring, spool, default) = (&slot_dirs.ring, &slot_dirs.spool, &default_root());
+            let pairs = [(ring, spool), (ring, ring), (default, default), (default, spool)];
+            slot_dirs.alternatives = pairs.map(|(ring, spool)| (ring.clone(), spool.clone())).into();
+        }
         slot_dirs.of_destination(settings)
+    }
+
+    /// Has new slots use the default directory for what `fallback` names.
+    pub(crate) fn with_fallback(mut self, fallback: Option<Fallback>) -> Self {
+        let Some(fallback) = fallback else { return self };
+        let state_dir = std::mem::replace(&mut self.ring, default_root());
+        if matches!(fallback, Fallback::Slot) && self.spool == state_dir {
+            self.spool.clone_from(&self.ring);
+        }
+
+        self.notes.is_persistent = false;
+        self
     }
 
     /// Associates these directories with the destination in `settings`. New slots record how to
@@ -134,13 +166,22 @@ impl SlotDirs {
     ///
     /// If `spool.dir` is set, the root directory for arenas (`ring.dir`) is searched too. It holds
     /// the spools of processes that ran without `spool.dir` or found the disk full. The locations
-    /// of each [former name](Self::with_former_names) follow.
+    /// of each [former name](Self::with_former_names) follow. With `state.dir`, so does the default
+    /// directory, to which a run may have fallen back.
     pub(crate) fn locations(&self) -> Vec<Location> {
+        let mut roots = vec![(&self.ring, &self.spool)];
+        let alternatives = self.alternatives.iter().map(|(ring, spool)| (ring, spool));
+        for (ring, spool) in std::iter::once((&self.ring, &self.ring)).chain(alternatives) {
+            // Slots are listed by their spools, and each must appear once.
+            if roots.iter().all(|(_, known)| *known != spool) {
+                roots.push((ring, spool));
+            }
+        }
+
         let mut locations = Vec::new();
         for name in std::iter::once(&self.name).chain(&self.former_names) {
-            locations.extend(Location::new(&self.ring, &self.spool, name).in_both_layouts());
-            if self.ring != self.spool {
-                locations.extend(Location::new(&self.ring, &self.ring, name).in_both_layouts());
+            for (ring, spool) in &roots {
+                locations.extend(Location::new(ring, spool, name).in_both_layouts());
             }
         }
         locations
@@ -168,7 +209,16 @@ impl SlotDirs {
 
     /// Like [`SlotDirs::scan`], but reads only what `scan` has not read yet.
     pub(crate) fn inventory(&self, scan: &Scan) -> Inventory {
-        Inventory::of_spools(&self.searcher, self.locations(), scan).with_lost_rings(scan)
+        let mut with_rings = self.locations();
+        for (ring, spool) in &self.alternatives {
+            let location = Location::new(ring, spool, &self.name);
+            if !with_rings.contains(&location) {
+                with_rings.push(location);
+            }
+        }
+
+        let inventory = Inventory::of_spools(&self.searcher, self.locations(), scan);
+        inventory.with_lost_rings(&with_rings, scan)
     }
 
     /// Lists only the slots that may count against this destination's quota.
@@ -278,13 +328,15 @@ impl SlotDirs {
             Slot::new(instance, ring_dir, spool_dir, destination.cloned(), self.notes.clone());
         slot.client.clone_from(&self.client);
 
-        let spool = slot.make_spool_dir();
-        let ring = if slot.ring_dir == slot.spool_dir { Ok(()) } else { slot.make_ring_dir() };
+        slot.spool_dir_error = slot.make_spool_dir().err();
+        if slot.ring_dir != slot.spool_dir {
+            slot.ring_dir_error = slot.make_ring_dir().err();
+        }
         crash_point(Point::SlotMade);
 
         // `NotFound` means that another process removed the new directory or its empty parent.
-        let is_disturbance = |error: io::Error| error.kind() == io::ErrorKind::NotFound;
-        let was_disturbed = [spool, ring].into_iter().any(|made| made.is_err_and(is_disturbance));
+        let mut errors = slot.spool_dir_error.iter().chain(&slot.ring_dir_error);
+        let was_disturbed = errors.any(|error| error.kind() == io::ErrorKind::NotFound);
         (slot, was_disturbed)
     }
 

@@ -3,7 +3,7 @@
 use std::fmt::Display;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 
-use crate::sys::fs::{descriptor, file};
+use crate::sys::fs::file;
 use crate::sys::sync::mutex::Mutex;
 
 /// Whether the spool keeps new segments in memory because its disk is failing, and how much data
@@ -66,6 +66,11 @@ impl DiskStatus {
         self.why.lock().clone()
     }
 
+    /// Replaces that error with the one that has caused it.
+    pub(crate) fn set_why_memory_mode(&self, why: &dyn Display) {
+        *self.why.lock() = why.to_string();
+    }
+
     /// Number of times the spool fell back to memory.
     pub fn memory_entries(&self) -> u64 {
         // Relaxed: a statistic.
@@ -103,7 +108,6 @@ impl DiskStatus {
         // Relaxed: both only decide what the statistics count.
         let is_move = self.user.load(Ordering::Relaxed) != file::effective_user();
         if !is_move && !self.is_failing.swap(true, Ordering::Relaxed) {
-            descriptor::note_failure(why);
             *self.why.lock() = why.to_string();
             // Relaxed: a statistic.
             self.memory_entries.fetch_add(1, Ordering::Relaxed);

@@ -292,6 +292,7 @@ impl Processes {
                 blocked: &[],
                 delivery: &Delivery::default(),
                 failed_sources: &[],
+                storage_errors: &Default::default(),
             };
             self.health_checks.entry(instance).or_default().assess(&observed, self.clock.moment())
         });

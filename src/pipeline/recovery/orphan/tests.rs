@@ -34,7 +34,7 @@ impl Owner {
         let config = Config::from_url("receivers://localhost:1/t?codec=none&ring.bytes_max=1MiB");
         let settings = Arc::new(config.unwrap().settings().unwrap());
         let slot = slot_dirs.create().unwrap();
-        let (arena, _) = prepare::make_arena(&slot, &settings, &[], false, None).unwrap();
+        let arena = prepare::make_arena(&slot, &settings, &[], false, None).unwrap().arena;
         let arena = Arc::new(arena);
         arena.add_stream("t");
         let spool_options = prepare::spool_options(&slot, &settings);

@@ -154,9 +154,12 @@ impl Entry {
         *self.facts.created.get_or_init(read)
     }
 
-    /// Returns whether the slot has an arena under the location's root directory for arenas.
+    /// Returns whether the slot has an arena under one of the location's root directories.
     pub(crate) fn has_arena(&self) -> bool {
-        *self.facts.has_arena.get_or_init(|| self.ring_dir().join(ARENA_FILE).exists())
+        let is_in = |dir: PathBuf| dir.join(ARENA_FILE).exists();
+        // A client whose own rings have left `state.dir` still finds those of other runs there.
+        let is_beside_spool = || self.location.ring != self.location.spool && is_in(self.spool_dir());
+        *self.facts.has_arena.get_or_init(|| is_in(self.ring_dir()) || is_beside_spool())
     }
 
     pub(crate) fn segment_bytes(&self) -> u64 {

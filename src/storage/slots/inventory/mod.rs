@@ -56,9 +56,9 @@ impl Inventory {
         }
     }
 
-    /// Adds the slots of which only the ring directory is left.
-    pub(super) fn with_lost_rings(self, scan: &Scan) -> Self {
-        let lost_rings = self.locations.iter().flat_map(|it| scan.lost_rings(it)).collect();
+    /// Adds the slots at `locations` of which only the ring directory is left.
+    pub(super) fn with_lost_rings(self, locations: &[Location], scan: &Scan) -> Self {
+        let lost_rings = locations.iter().flat_map(|it| scan.lost_rings(it)).collect();
         Self { lost_rings, ..self }
     }
 

@@ -52,10 +52,14 @@ impl Scan {
             return Vec::new();
         }
 
+        let rings = self.listing(&location.folder(&location.ring));
+        if rings.instances().next().is_none() {
+            return Vec::new();
+        }
+
         let mut spools = self.entries(location);
         spools.retain(|slot| !slot.is_empty());
 
-        let rings = self.listing(&location.folder(&location.ring));
         let alone = rings.instances().filter(|ring| spools.iter().all(|it| it.instance != *ring));
         let entries = alone.map(|instance| Entry::new(location, instance));
         entries.filter(has_lost_its_spool).map(Rc::new).collect()
