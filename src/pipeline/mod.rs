@@ -64,7 +64,7 @@ use crate::stats::Snapshot;
 use crate::storage::slots;
 use crate::storage::slots::{Scan, SlotDirs, SlotError};
 use crate::storage::spool::SpoolError;
-use crate::sys::fs::descriptor;
+use crate::sys::fs::{descriptor, file};
 use crate::sys::memory::mapping::Mapping;
 use crate::sys::signal::signals;
 
@@ -264,7 +264,11 @@ impl Pipeline {
         // Records from other sources or from pipes were not logged by this process.
         let pid = (others.is_empty() && !settings.client.reads_pipes).then(std::process::id);
         let scan = Scan::default();
-        let of_earlier_runs = survey::new_warnings(&settings, former_roots, &scan);
+        let mut of_earlier_runs = survey::new_warnings(&settings, former_roots, &scan);
+        // Root may be about to become the user of those records, so adoption warns it later.
+        if file::effective_user() != 0 {
+            of_earlier_runs.extend(survey::new_warnings_of_other_users(&settings, &scan));
+        }
         let (mut prepared, NewArena { arena, options, .. }) =
             preparation::prepare_branches(direct, clock, pid, scan, descriptors)?;
         let lacks_descriptors = arena.is_private() && descriptor::are_used_up();
@@ -277,8 +281,6 @@ impl Pipeline {
         }
         let warnings = Warnings::new(&settings, main.counters);
         warnings.extend(of_earlier_runs);
-        let destinations = settings.each_destination().iter();
-        warnings.extend(destinations.filter_map(|it| survey::denied_spool(it)).collect());
 
         let contexts = Vec::from_iter(prepared.iter().map(|it| it.shared.clone()));
         let log_files = LogFiles::open(&settings, &contexts);

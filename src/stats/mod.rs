@@ -89,6 +89,8 @@ pub struct BatchCounters {
     /// Orphaned spools that the last scan skipped because they were written for another
     /// destination.
     pub slots_elsewhere: Counter,
+    /// Orphans that the last scan found to belong to another user.
+    pub(crate) slots_of_other_users: Counter,
     /// Orphans whose arena this version cannot read.
     pub slots_unreadable: Counter,
     /// Corrupt byte ranges found in spools, which are saved in `quarantine/`, plus corrupt arenas

@@ -30,7 +30,7 @@ use crate::pipeline::shared::context::DestinationContext;
 use crate::pipeline::shared::warnings::Warnings;
 use crate::primitives::event::Event;
 use crate::primitives::ids::{InstanceId, Moment};
-use crate::primitives::vec_map::VecSet;
+use crate::primitives::vec_map::{VecMap, VecSet};
 use crate::stats::{OTHER_DESTINATION, UNREADABLE_RINGS};
 use crate::storage::slots::{self, Inventory, Location, Scan, ScanThrottle, SlotDirs, pointers};
 
@@ -70,6 +70,8 @@ pub(crate) struct Adoption {
     successors_due: Option<Moment>,
     /// Orphans that belong to another destination.
     others: VecSet<InstanceId>,
+    /// Orphans that belong to another user, each with whether the warning about it is done.
+    foreign: VecMap<InstanceId, bool>,
     /// Orphans found so far whose arena this version cannot read.
     unreadable: HashSet<InstanceId>,
     pointer: Option<pointers::PointerWriter>,
@@ -94,6 +96,7 @@ impl Adoption {
             postponed: HashMap::new(),
             successors_due: None,
             others: VecSet::new(),
+            foreign: VecMap::new(),
             unreadable: HashSet::new(),
             warnings: None,
         }
@@ -242,7 +245,11 @@ impl Adoption {
             return;
         }
 
+        let earlier_foreign = self.foreign.clone();
         let has_new_others = self.list(now, is_requested);
+        if !is_extra {
+            self.warn_of_lasting_foreign(&earlier_foreign);
+        }
         if has_new_others && !is_first {
             self.warn_of_others();
         }
@@ -270,6 +277,20 @@ impl Adoption {
         warnings.extend(survey::new_warnings(settings, &former_roots, &Scan::default()));
     }
 
+    /// Warns of the orphans of other users that were there at the `earlier` scan too. In the time
+    /// between, a server that starts as root has started the workers that adopt them.
+    fn warn_of_lasting_foreign(&mut self, earlier: &VecMap<InstanceId, bool>) {
+        let mut is_due = false;
+        for (instance, is_done) in self.foreign.iter_mut() {
+            is_due |= earlier.contains_key(instance) && !mem::replace(is_done, true);
+        }
+
+        if is_due && let Some(warnings) = &self.warnings {
+            let settings = &self.shared.settings;
+            warnings.extend(survey::new_warnings_of_other_users(settings, &Scan::default()));
+        }
+    }
+
     /// Returns whether more than one orphan is queued, not counting recalled spools.
     fn has_several_queued(&self) -> bool {
         self.with_arena.len() + self.waiting.len() - self.recalled_waiting() > 1
@@ -282,6 +303,11 @@ impl Adoption {
         let orphans = inventory.orphans();
         let is_there = |instance: &InstanceId| orphans.iter().any(|it| it.instance == *instance);
         self.postponed.retain(|instance, at| is_there(instance) && now.since(*at) < RETRY_AFTER);
+
+        let foreign = orphans.iter().filter(|it| slots::other_user(&it.spool_dir()).is_some());
+        let is_done = |instance| self.foreign.get(&instance) == Some(&true);
+        self.foreign = foreign.map(|it| (it.instance, is_done(it.instance))).collect();
+        self.shared.counters.batch.slots_of_other_users.set(self.foreign.len() as u64);
 
         let parked = self.shared.mailbox.adoption.parking().parked.clone();
         let skipped = Vec::from_iter(self.postponed.keys().chain(parked.iter()).copied());

@@ -12,10 +12,11 @@ use std::time::Duration;
 
 use crate::config::{Destination, Left, Member, Service, Settings};
 use crate::pipeline::shared::advice;
+use crate::primitives::checksum::crc32c;
 use crate::primitives::ids::InstanceId;
 use crate::primitives::plural::counted;
 use crate::primitives::warning::{REBOOT_ERASES, Warning, WarningKind};
-use crate::storage::slots::{FoundSlot, Owner, Owners, Program, Scan, SlotDirs, erased, pointers};
+use crate::storage::slots::{ForeignBacklog, FoundSlot, Owner, Owners, Program, Scan, SlotDirs, erased, pointers};
 use crate::storage::{inspect, slots};
 use crate::sys::fs::file;
 use crate::sys::process::fork;
@@ -33,6 +34,9 @@ const BACKLOGS_MAX: usize = 8;
 const WARNED_MAX: usize = 256;
 /// The time in which only one forked process warns of a backlog. A server may fork for each job.
 const FORKED_INTERVAL: Duration = Duration::from_secs(3600);
+
+/// The subject of the warnings about the records of other users.
+const OTHER_USER: &str = "user";
 
 /// Does the part of the survey that needs `/var/tmp`, because a log call may start a pipeline and
 /// must not wait for that disk. Turns the backlogs that a reboot has erased into empty orphans, and
@@ -66,24 +70,51 @@ pub(crate) fn former_roots(settings: &Settings) -> Vec<PathBuf> {
     roots
 }
 
-/// Returns a warning if another user's run has left files of this client that we cannot read.
-pub(in crate::pipeline) fn denied_spool(settings: &Settings) -> Option<Warning> {
-    // After `setuid` or a fork, those are the files of this very program, which still runs.
-    let user = file::effective_user();
-    if user == 0 || user != settings.service.opener || fork::generation() > 1 {
-        return None;
+/// Returns the warnings about this client's records that belong to other users, unless this process
+/// has issued them.
+pub(in crate::pipeline) fn new_warnings_of_other_users(
+    settings: &Settings,
+    scan: &Scan,
+) -> Vec<Warning> {
+    if !settings.client.warnings {
+        return Vec::new();
     }
 
-    let name = &settings.client.name;
-    let root = settings.spool.dir.as_ref().or(settings.ring.dir.as_ref())?;
-    let dir = slots::denied_directory(root, Some(name))?;
-    let message = format!(
-        "user {user} may not read {}, so this run does not deliver any records that wait there; to \
-         send them, run `{}` as that directory's owner",
-        dir.display(),
-        advice::drain(Some(root), name)
-    );
-    Some(Warning { kind: WarningKind::Undelivered, count: 0, message })
+    warnings_of_other_users(settings, scan, claim_warning_of_other_user)
+}
+
+/// Returns whether this process has yet to warn of the backlogs in `group`, which it must then do.
+pub(crate) fn claim_warning_of_other_user(group: &[&ForeignBacklog]) -> bool {
+    // A directory above the slots has no instance, so its path takes that place.
+    let of_path = |dir: &Path| {
+        let checksum = crc32c(dir.as_os_str().as_encoded_bytes());
+        InstanceId(u128::from(checksum).to_le_bytes())
+    };
+    let instances = group.iter().map(|it| it.instance.unwrap_or_else(|| of_path(&it.dir)));
+    is_new(OTHER_USER, &Vec::from_iter(instances), group[0].orphan.as_ref())
+}
+
+fn warnings_of_other_users(
+    settings: &Settings,
+    scan: &Scan,
+    is_wanted: fn(&[&ForeignBacklog]) -> bool,
+) -> Vec<Warning> {
+    // A default directory has only one user.
+    let spool_dirs = settings.service.members.iter().filter_map(|it| it.spool_dir.as_deref());
+    if settings.client.is_in_memory || settings.ring.dir.is_none() && spool_dirs.count() == 0 {
+        return Vec::new();
+    }
+
+    let survey = Survey::new(settings, &[], scan);
+    // Unwind safety: nothing is modified, and a corrupt slot must not keep a client from starting.
+    let backlogs = catch_unwind(AssertUnwindSafe(|| survey.of_other_users())).unwrap_or_default();
+
+    let groups = advice::of_other_users(&backlogs).into_iter().take(BACKLOGS_MAX);
+    let warning = |(group, message): (Vec<&ForeignBacklog>, String)| {
+        let count = group.iter().map(|backlog| backlog.records).sum();
+        Warning { kind: WarningKind::Undelivered, count, message }
+    };
+    groups.filter(|(group, _)| is_wanted(group)).map(warning).collect()
 }
 
 /// Returns a warning if a closed destination with `settings` leaves orphans that it would have
@@ -95,6 +126,7 @@ pub(in crate::pipeline) fn unread_backlog(settings: &Settings) -> Option<Warning
         survey.heir(slot).is_some_and(|heir| heir.name == settings.client.name)
             && !survey.is_left_behind(slot)
             && !survey.is_served(slot)
+            && slot.other_user().is_none()
     };
     let count = || {
         let orphans = survey.orphans();
@@ -122,7 +154,10 @@ pub(in crate::pipeline) fn unread_backlog(settings: &Settings) -> Option<Warning
 
 /// Returns all warnings for a client with `settings`.
 pub(crate) fn warnings(settings: &Settings, former_roots: &[PathBuf]) -> Vec<Warning> {
-    run(settings, former_roots, &Scan::default(), &mut |_, _| true)
+    let scan = Scan::default();
+    let mut warnings = run(settings, former_roots, &scan, &mut |_, _| true);
+    warnings.extend(warnings_of_other_users(settings, &scan, |_| true));
+    warnings
 }
 
 /// Returns the warnings that this process has not issued yet, for a client that has them enabled.
@@ -131,27 +166,34 @@ pub(in crate::pipeline) fn new_warnings(
     former_roots: &[PathBuf],
     scan: &Scan,
 ) -> Vec<Warning> {
-    static WARNED: PerProcess<Mutex<Vec<(WarningKind, InstanceId)>>> = PerProcess::new();
     if !settings.client.warnings {
         return Vec::new();
     }
 
     run(settings, former_roots, scan, &mut |kind, slots| {
-        let mut warned = WARNED.get_or_init(Mutex::default).lock();
-        let key = (kind, slots[0].instance);
-        if slots.iter().any(|slot| warned.contains(&(kind, slot.instance))) {
-            return false;
-        }
-
-        if warned.len() == WARNED_MAX {
-            warned.remove(0);
-        }
-        warned.push(key);
-        drop(warned);
-
-        let is_forked = fork::generation() > 1;
-        !is_forked || slots::claim_warning(slots[0], kind.name(), FORKED_INTERVAL)
+        let instances = Vec::from_iter(slots.iter().map(|slot| slot.instance));
+        is_new(kind.name(), &instances, Some(slots[0]))
     })
+}
+
+/// Returns whether a warning about `subject` and these `instances` is due, and notes that it is
+/// issued. Forked processes agree through a file beside the orphan `first`.
+fn is_new(subject: &'static str, instances: &[InstanceId], first: Option<&FoundSlot>) -> bool {
+    static WARNED: PerProcess<Mutex<Vec<(&str, InstanceId)>>> = PerProcess::new();
+
+    let mut warned = WARNED.get_or_init(Mutex::default).lock();
+    if instances.iter().any(|instance| warned.contains(&(subject, *instance))) {
+        return false;
+    }
+
+    if warned.len() == WARNED_MAX {
+        warned.remove(0);
+    }
+    warned.push((subject, instances[0]));
+    drop(warned);
+
+    let is_forked = fork::generation() > 1;
+    !is_forked || first.is_none_or(|slot| slots::claim_warning(slot, subject, FORKED_INTERVAL))
 }
 
 /// Lists the orphans that nothing adopts, whose records a receiver should have got, and whose place
@@ -232,6 +274,20 @@ impl<'a> Survey<'a> {
             signal_handlers::install_guard();
         }
         orphans
+    }
+
+    fn of_other_users(&self) -> Vec<ForeignBacklog> {
+        // This installs the guard that the mapping of their arenas needs.
+        self.orphans();
+        let mut backlogs = slots::find_foreign(self.scan, &self.roots, Some(&self.service.name));
+
+        // After `setuid` or a fork, unreadable files are those of this very program, which runs.
+        let is_opener = file::effective_user() == self.service.opener && fork::generation() <= 1;
+        backlogs.retain(|backlog| match &backlog.orphan {
+            Some(orphan) => !self.is_of_another_program(orphan),
+            None => is_opener,
+        });
+        backlogs
     }
 
     /// Returns our program and that of `slot`, if both clients have no `name`.

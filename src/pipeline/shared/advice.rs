@@ -6,7 +6,8 @@ use crate::config::{Destination, StoredUrl};
 use crate::primitives::plural::counted;
 use crate::primitives::shell;
 use crate::storage::slots;
-use crate::storage::slots::FoundSlot;
+use crate::storage::slots::{ForeignBacklog, FoundSlot};
+use crate::sys::fs::file;
 
 /// Returns the command that sends the orphans of `name` to their own destinations. `root` is their
 /// spool root, unless the command finds that by itself.
@@ -36,6 +37,49 @@ pub(crate) fn drain_from(slot: &FoundSlot, to: Option<&StoredUrl>) -> String {
 /// Says how to deliver records that stay in a spool. `command` is a result of [`drain`].
 pub(crate) fn to_deliver(command: &str) -> String {
     format!("to deliver them, start the program again with the same URL, or run `{command}`")
+}
+
+/// Says how to deliver the records of another `user`. `command` is a result of [`drain`].
+pub(crate) fn to_deliver_as(user: u32, command: &str) -> String {
+    format!("to deliver them, run `{command}` as user {user}")
+}
+
+/// Returns the `backlogs` of other users in groups that one command delivers, each with a message.
+pub(crate) fn of_other_users(backlogs: &[ForeignBacklog]) -> Vec<(Vec<&ForeignBacklog>, String)> {
+    let mut rest = Vec::from_iter(backlogs);
+    let mut groups = Vec::new();
+    while let Some(&first) = rest.first() {
+        let is_alike = |other: &mut &ForeignBacklog| {
+            (other.user, &other.root, &other.name) == (first.user, &first.root, &first.name)
+        };
+        let group = Vec::from_iter(rest.extract_if(.., is_alike));
+        let message = of_other_user(&group);
+        groups.push((group, message));
+    }
+    groups
+}
+
+fn of_other_user(group: &[&ForeignBacklog]) -> String {
+    let ForeignBacklog { dir, user, root, name, .. } = group[0];
+    let own = file::effective_user();
+    let advice = to_deliver_as(*user, &drain(Some(root), name.as_deref().unwrap_or("NAME")));
+
+    let records = group.iter().map(|backlog| backlog.records).sum();
+    if records == 0 {
+        return format!(
+            "user {own} may not read {}, which belongs to user {user}, and so cannot deliver any \
+             records that wait there; {advice}",
+            dir.display()
+        );
+    }
+
+    let bound = if group.iter().all(|backlog| backlog.is_exact) { "" } else { "at least " };
+    format!(
+        "an earlier run left {bound}{} in {}, in a spool that belongs to user {user}, which user \
+         {own} cannot deliver; {advice}",
+        counted(records, "record"),
+        root.display()
+    )
 }
 
 /// Describes the orphans in `lost`, which belong to one client and have lost their rings. Returns

@@ -163,6 +163,9 @@ impl Stopping {
             if has_orphans {
                 warn_of_unread_orphans(&telemetry);
             }
+            if has_orphans || telemetry.shared.counters.batch.slots_of_other_users.value() > 0 {
+                warn_of_other_users(&telemetry);
+            }
             telemetry.warn(Check::Final { has_backlog: true });
             is_complete &= is_resolved;
         }
@@ -299,6 +302,12 @@ fn warn_of_unread_orphans(telemetry: &Telemetry) {
     if settings.client.warnings && telemetry.read().sender.stored == 0 {
         telemetry.warnings.extend(Vec::from_iter(survey::unread_backlog(settings)));
     }
+}
+
+/// A short run of root ends before adoption would warn of these records.
+fn warn_of_other_users(telemetry: &Telemetry) {
+    let scan = crate::storage::slots::Scan::default();
+    telemetry.warnings.extend(survey::new_warnings_of_other_users(telemetry.settings(), &scan));
 }
 
 /// Takes the spool's writer from a batcher that has stopped. Returns `None` if the rings still hold

@@ -49,20 +49,3 @@ impl Listing {
         self.texts().filter(is_unfinished).map(|name| self.dir.join(name))
     }
 }
-
-/// Returns a directory that this user may not list, and that may hide slots under `root`: of the
-/// application `name`, or else of any.
-pub(crate) fn denied_directory(root: &Path, name: Option<&str>) -> Option<PathBuf> {
-    let mut dirs = vec![root.to_owned()];
-    // Only the root user can list `lost+found`, which is no application's name.
-    let is_wanted = |found: &&str| name.map_or(*found != "lost+found", |name| name == *found);
-    for name in Listing::of(root).texts().filter(is_wanted) {
-        for folder in [root.join(name), root.join(name).join(super::files::SLOTS_DIR)] {
-            dirs.extend(Listing::of(&folder).instances().map(|it| folder.join(it.to_string())));
-            dirs.push(folder);
-        }
-    }
-
-    let is_denied = |error: io::Error| error.kind() == io::ErrorKind::PermissionDenied;
-    dirs.into_iter().find(|dir| fs::read_dir(dir).is_err_and(is_denied))
-}

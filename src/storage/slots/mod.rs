@@ -51,12 +51,14 @@ mod sources;
 mod stats_file;
 mod workers;
 
+#[cfg(feature = "cli")]
+pub(crate) use inventory::foreign::find_unreadable;
+pub(crate) use inventory::foreign::{ForeignBacklog, find_foreign, other_user};
 pub(crate) use inventory::found::{FoundSlot, Owner, Owners, find, find_by_rings, find_of_service};
 pub(crate) use inventory::repair::{make_slots_of_lost_rings, remove_unfinished};
 #[cfg(test)]
 pub(crate) use inventory::tests::assumed as assumed_inventory;
 pub(crate) use inventory::{Inventory, Scan};
-pub(crate) use listing::denied_directory;
 pub(crate) use location::Location;
 pub(crate) use loss_files::FIRST_REPORTED_SUBJECT;
 pub(crate) use program::Program;

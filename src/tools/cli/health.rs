@@ -48,7 +48,13 @@ pub(crate) fn exited(slot: &FoundSlot, count: u64, root: Option<&Path>) -> Optio
         return None;
     };
 
-    let advice = advice::to_deliver(&advice::drain(root, &slot.name));
+    let advice = match slot.other_user() {
+        Some(user) => {
+            let command = advice::drain(Some(slot.spool_root()), &slot.name);
+            format!("it belongs to user {user}; {}", advice::to_deliver_as(user, &command))
+        }
+        None => advice::to_deliver(&advice::drain(root, &slot.name)),
+    };
     Some(Problem::new(
         ProblemKind::Exited,
         format!("exited and left a spool with {left}; {advice}"),

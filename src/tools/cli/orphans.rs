@@ -16,7 +16,7 @@ use crate::primitives::clock::Clock;
 use crate::primitives::ids::Moment;
 use crate::primitives::plural::counted;
 use crate::storage::slots;
-use crate::storage::slots::{FoundSlot, Owner};
+use crate::storage::slots::{ForeignBacklog, FoundSlot, Owner, Scan};
 use crate::sys::backport;
 use crate::tools::cli::finder;
 use crate::tools::inspect;
@@ -185,12 +185,12 @@ impl Output {
         Some(Self { adopter: Adopter::from(&settings), config, settings, rings })
     }
 
-    /// Lists the orphans of any destination whose application has no live process.
+    /// Lists this user's orphans of any destination whose application has no live process.
     fn unserved(&self) -> Vec<FoundSlot> {
         // The directory does not exist if no program has logged yet.
         let found = slots::find_by_rings(&self.rings, Path::new("/")).unwrap_or_default();
         let (mut dead, living): (Vec<_>, Vec<_>) =
-            found.into_iter().partition(|slot| slot.owner == Owner::Dead);
+            found.into_iter().filter(|slot| slot.other_user().is_none()).partition(|slot| slot.owner == Owner::Dead);
         dead.retain(|orphan| !living.iter().any(|slot| slot.is_of_application_of(orphan)));
         dead
     }
@@ -260,6 +260,35 @@ impl Outputs {
             }
         }
         orphans.into_values().collect()
+    }
+
+    /// Lists the selected backlogs that the command cannot deliver, because of their user.
+    pub(crate) fn of_other_users(&self) -> Vec<ForeignBacklog> {
+        let scan = Scan::default();
+        let mut backlogs = Vec::<ForeignBacklog>::new();
+        for Output { rings, settings, .. } in &self.all {
+            let roots = std::slice::from_ref(rings);
+            let mut found = slots::find_foreign(&scan, roots, self.service.as_deref());
+            // Other names in the spool directory are not this command's concern.
+            let own = Some(settings.client.name.as_str());
+            found.extend(slots::find_foreign(&scan, settings.spool.dir.as_slice(), own));
+
+            for backlog in found {
+                let is_same = |known: &ForeignBacklog| {
+                    known.dir == backlog.dir
+                        || known.instance.is_some() && known.instance == backlog.instance
+                };
+                if !backlogs.iter().any(is_same) {
+                    backlogs.push(backlog);
+                }
+            }
+        }
+        backlogs
+    }
+
+    /// Returns false only if `backlog` is known to be for another destination than the command's.
+    pub(crate) fn may_take(&self, backlog: &ForeignBacklog) -> bool {
+        backlog.orphan.as_ref().is_none_or(|slot| self.all.iter().any(|it| it.takes(slot)))
     }
 
     /// Lists the orphans that have records for another destination.

@@ -11,6 +11,7 @@ use crate::storage::slots::files::{
     read_names,
 };
 use crate::storage::slots::inventory::entry::Entry;
+use crate::storage::slots::inventory::foreign;
 use crate::storage::slots::inventory::scan::Scan;
 use crate::storage::slots::location::Location;
 use crate::storage::slots::loss_files;
@@ -68,6 +69,11 @@ impl FoundSlot {
     pub(crate) fn is_of_application_of(&self, other: &Self) -> bool {
         let programs = self.notes.program.as_ref().zip(other.notes.program.as_ref());
         self.name == other.name && programs.is_none_or(|(own, other)| own == other)
+    }
+
+    /// Returns the user to whom the slot belongs, unless that is this process's.
+    pub(crate) fn other_user(&self) -> Option<u32> {
+        foreign::other_user(&self.spool_dir).or_else(|| foreign::other_user(&self.ring_dir))
     }
 
     /// Returns the URL by which messages and `drain --from` name the slot's destination.

@@ -21,13 +21,13 @@ use self::servers::Check;
 use crate::Client;
 use crate::config::{Config, Destination, Settings};
 use crate::pipeline::source::EmptySource;
-use crate::pipeline::{DISK_SPOOL_BYTES, Volume, survey};
+use crate::pipeline::{DISK_SPOOL_BYTES, Volume, advice, survey};
 use crate::primitives::clock::Clock;
 use crate::record::line;
 use crate::stats::Notice;
 use crate::stats::problem::{Problem, ProblemKind};
 use crate::storage::slots;
-use crate::storage::slots::SlotDirs;
+use crate::storage::slots::{Scan, SlotDirs};
 use crate::sys::fs::file::FileSystem;
 use crate::sys::time::wall_clock;
 
@@ -352,6 +352,10 @@ fn compare_quota(findings: &mut Findings, settings: &Settings, dir: &Path, syste
     }
 }
 
+fn configured_roots(settings: &Settings) -> BTreeSet<&PathBuf> {
+    settings.ring.dir.iter().chain(&settings.spool.dir).collect()
+}
+
 /// Returns the file system of `dir`, or of its nearest existing ancestor.
 fn file_system(dir: &Path) -> Option<FileSystem> {
     let dir: PathBuf = std::path::absolute(dir).ok()?;
@@ -381,6 +385,15 @@ fn check_processes(findings: &mut Findings, settings: &Settings, has_url: bool) 
     if has_url {
         for warning in survey::warnings(settings, &survey::former_roots(settings)) {
             findings.note(warning.message);
+        }
+    } else {
+        // The readable backlogs of other users are among the processes below.
+        let mut unreadable = Vec::new();
+        for root in configured_roots(settings) {
+            unreadable.extend(slots::find_unreadable(&Scan::default(), root, None));
+        }
+        for (_, message) in advice::of_other_users(&unreadable) {
+            findings.note(message);
         }
     }
 

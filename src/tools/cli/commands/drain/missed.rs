@@ -6,9 +6,9 @@ use std::path::Path;
 
 use crate::primitives::plural::counted;
 use crate::primitives::shell;
-use crate::storage::slots::{self, FoundSlot, Owner};
+use crate::storage::slots::{self, FoundSlot, Owner, Scan};
 
-use crate::tools::cli::commands::drain::{Arguments, report};
+use crate::tools::cli::commands::drain::{Arguments, plan, report};
 use crate::tools::cli::finder::{self, Finder};
 
 /// What waits outside the selected slots, in order of increasing weight.
@@ -33,11 +33,10 @@ pub(super) fn report(
     let mut missed = Missed::Nothing;
 
     for root in BTreeSet::from_iter(finders.iter().flat_map(Finder::roots)) {
-        if let Some(dir) = slots::denied_directory(root, name) {
-            let dir = finder::shown(&dir);
-            report::remark(&format!(
-                "not searched: {dir}: permission denied; run this command as its user"
-            ));
+        for backlog in slots::find_unreadable(&Scan::default(), root, name) {
+            let dir = finder::shown(&backlog.dir);
+            let why = plan::of_other_user(backlog.user);
+            report::remark(&format!("not searched: {dir}: permission denied: {why}"));
             missed = Missed::Wanted;
         }
     }

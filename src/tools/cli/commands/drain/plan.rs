@@ -3,14 +3,12 @@
 
 use std::collections::BTreeSet;
 use std::error::Error;
-use std::os::unix::fs::MetadataExt;
 use std::path::{self, Path};
 
 use crate::Config;
 use crate::config::{ConfigError, Destination, StoredUrl, stored_url};
 use crate::storage::inspect::spool;
 use crate::storage::slots::FoundSlot;
-use crate::sys::fs::file::effective_user;
 
 use crate::tools::cli::target::Target;
 use crate::tools::cli::{finder, target};
@@ -50,9 +48,11 @@ pub(super) fn obstacle(slot: &FoundSlot) -> Option<String> {
         return Some(format!("{} is missing; mount or create it", finder::shown(root)));
     }
 
-    let mut dirs = [&slot.spool_dir, &slot.ring_dir].into_iter().flat_map(|dir| dir.metadata());
-    let user = dirs.find(|dir| dir.uid() != effective_user())?.uid();
-    Some(format!("it belongs to user {user}; run this command as that user"))
+    slot.other_user().map(of_other_user)
+}
+
+pub(super) fn of_other_user(user: u32) -> String {
+    format!("it belongs to user {user}; run this command as that user")
 }
 
 /// Returns the configuration that sends `group` to its own destination, with the options in `set`.

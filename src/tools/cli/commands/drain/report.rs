@@ -11,7 +11,7 @@ use crate::record::line;
 use crate::storage::slots::{FoundSlot, Owner};
 use crate::tools::{inspect, stdio};
 
-use crate::tools::cli::commands::drain::plan::{is_ambiguous, is_other_route};
+use crate::tools::cli::commands::drain::plan::{is_ambiguous, is_other_route, of_other_user};
 use crate::tools::cli::finder;
 
 /// What `drain` has done about an orphan.
@@ -101,6 +101,10 @@ fn undrained_records(slot: &FoundSlot) -> Option<u64> {
 }
 
 fn why_undrained(slot: &FoundSlot, attempt: Option<&Attempt>, slots: &[FoundSlot]) -> String {
+    if let (Some(Attempt::Opened(_)), Some(user)) = (attempt, slot.other_user()) {
+        return format!(": {}", of_other_user(user));
+    }
+
     match (attempt, &slot.destination) {
         (Some(Attempt::Failed(why)), _) => return format!(": {why}"),
         (Some(Attempt::Opened(adopter)), Some(left)) if !adopter.takes(left) => {

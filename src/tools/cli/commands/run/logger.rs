@@ -11,6 +11,7 @@ use super::tail::Tail;
 use super::{is_process_one, warn, warn_of_no_logging};
 use crate::client::Start;
 use crate::client::logger::adapter_api::{AdapterApi, Call};
+use crate::pipeline::{advice, survey};
 use crate::primitives::clock::Clock;
 use crate::record::Structured;
 use crate::record::tag::Tag;
@@ -156,6 +157,11 @@ impl Logger {
         }
         for slot in outputs.of_other_destinations().iter().filter(|it| it.service() != name) {
             warn(&orphans::describe_other_destination(slot, "`logdrive run`"));
+        }
+        for (group, message) in advice::of_other_users(&outputs.of_other_users()) {
+            if survey::claim_warning_of_other_user(&group) {
+                warn(&message);
+            }
         }
         Ok(())
     }

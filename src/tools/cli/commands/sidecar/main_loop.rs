@@ -13,6 +13,7 @@ use super::arguments::Arguments;
 use super::running::Running;
 use super::setup::Setup;
 use super::{events, validation, view};
+use crate::pipeline::advice;
 use crate::primitives::clock::Clock;
 use crate::tools::address::RETRY_INTERVAL;
 use crate::tools::cli::orphans::{self, OrphanRecovery, Outputs, Remainder};
@@ -81,7 +82,17 @@ fn outputs(running: &Running) -> Outputs {
 /// Stops the pipelines for `--drain-on-exit`, delivers the orphans and logs what remains.
 fn drain(recovery: OrphanRecovery, running: Running) -> Outcome {
     let outputs = outputs(&running);
+    tell_of_other_users(&outputs, &running);
     let mut outcome = recovery.drain(&outputs, || running.stop(true));
+
+    for (group, message) in advice::of_other_users(&outputs.of_other_users()) {
+        if group.iter().any(|backlog| outputs.may_take(backlog)) {
+            service::error(&message);
+            outcome = Outcome::Bad;
+        } else {
+            service::warn(&message);
+        }
+    }
 
     // These do not fail the exit: on a host, they belong to unrelated programs that will restart.
     for slot in outputs.of_other_destinations() {
@@ -97,6 +108,19 @@ fn drain(recovery: OrphanRecovery, running: Running) -> Outcome {
         }
     }
     outcome
+}
+
+/// Tells the receivers of the runs whose records will stay behind because of their user.
+fn tell_of_other_users(outputs: &Outputs, running: &Running) {
+    let backlogs = outputs.of_other_users();
+    let view = running.view();
+    for telemetry in view.lock().pipelines.iter().filter_map(|it| it.client.telemetry()) {
+        for backlog in backlogs.iter().filter(|backlog| outputs.may_take(backlog)) {
+            if let Some((instance, name)) = backlog.instance.zip(backlog.name.as_ref()) {
+                telemetry.tell_of_waiting_run(instance, name);
+            }
+        }
+    }
 }
 
 /// Reloads the configuration, and logs the result unless it is the `previous` refusal.

@@ -1,0 +1,167 @@
+//! Finds the records that belong to another user. Only that user's processes can deliver them, not
+//! even root's, so every warning and command that must not overlook them asks here.
+
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::{fs, io};
+
+use crate::primitives::ids::InstanceId;
+use crate::storage::inspect::spool;
+use crate::storage::slots::inventory::found::{
+    FoundSlot, Owner, Owners, find_by_rings, find_of_service,
+};
+use crate::storage::slots::inventory::scan::Scan;
+use crate::storage::slots::location::Location;
+use crate::sys::fs::lock::LOCK_FILE;
+use crate::sys::fs::{file, owner};
+
+/// The most bytes of segments that one search reads to count records.
+const COUNTED_BYTES_MAX: u64 = 32 << 20;
+
+/// A directory of another user in which records wait, or which we may not read to find that out.
+pub(crate) struct ForeignBacklog {
+    pub(crate) dir: PathBuf,
+    pub(crate) user: u32,
+    /// The spool root, or the ring root if the spool is out of sight.
+    pub(crate) root: PathBuf,
+    /// `None` if the root itself is unreadable.
+    pub(crate) name: Option<String>,
+    /// `None` if the directory is above the slots.
+    pub(crate) instance: Option<InstanceId>,
+    /// `None` if the directory is unreadable. Its process may then still be running.
+    pub(crate) orphan: Option<FoundSlot>,
+    /// The records that could be counted.
+    pub(crate) records: u64,
+    /// Whether there are no others.
+    pub(crate) is_exact: bool,
+}
+
+impl ForeignBacklog {
+    fn unreadable(dir: &Path, root: &Path, name: Option<&str>) -> Option<Self> {
+        Some(Self {
+            user: fs::metadata(dir).ok()?.uid(),
+            dir: dir.to_owned(),
+            root: root.to_owned(),
+            name: name.map(str::to_owned),
+            instance: dir.file_name().and_then(|it| InstanceId::parse(it.to_str()?)),
+            orphan: None,
+            records: 0,
+            is_exact: false,
+        })
+    }
+
+    /// Returns `None` if the orphan is known to have no records.
+    fn of_orphan(orphan: FoundSlot, user: u32, budget_bytes: &mut u64) -> Option<Self> {
+        let in_spool = spool::count(&orphan.spool_dir, orphan.instance, budget_bytes);
+        let has_arena = orphan.arena_bytes.or(orphan.unreadable_arena_bytes).is_some();
+        let in_arena = if has_arena { orphan.records_in_arena() } else { Some(0) };
+
+        let records = in_spool.records + in_arena.unwrap_or(0);
+        let is_exact = in_spool.is_exact && in_arena.is_some();
+        (records > 0 || !is_exact).then(|| Self {
+            dir: orphan.spool_dir.clone(),
+            user,
+            root: orphan.spool_root().to_owned(),
+            name: Some(orphan.name.clone()),
+            instance: Some(orphan.instance),
+            orphan: Some(orphan),
+            records,
+            is_exact,
+        })
+    }
+}
+
+/// Returns the owner of the slot directory `dir`, if that is another user.
+pub(crate) fn other_user(dir: &Path) -> Option<u32> {
+    let metadata = fs::metadata(dir).ok()?;
+    (!owner::is_own(dir, &metadata)).then(|| metadata.uid())
+}
+
+/// Lists the backlogs of other users under `roots`: those of the client `service`, or else all.
+/// An orphan does not count while a process of its own user and name runs, which will adopt it.
+pub(crate) fn find_foreign(
+    scan: &Scan,
+    roots: &[PathBuf],
+    service: Option<&str>,
+) -> Vec<ForeignBacklog> {
+    let mut found = Vec::new();
+    for root in roots {
+        found.extend(find_unreadable(scan, root, service));
+    }
+
+    let list = |owners| match service {
+        Some(service) => find_of_service(scan, roots, service, owners),
+        None => roots.iter().flat_map(|it| find_by_rings(it, Path::new("/"))).flatten().collect(),
+    };
+    let orphans = list(Owners::Dead).into_iter().filter(|slot| slot.owner == Owner::Dead);
+    let orphans = Vec::from_iter(orphans.filter_map(|slot| Some((slot.other_user()?, slot))));
+
+    let mut running = if orphans.is_empty() { Vec::new() } else { list(Owners::Any) };
+    running.retain(|slot| slot.owner == Owner::Alive);
+    let mut budget_bytes = COUNTED_BYTES_MAX;
+    for (user, orphan) in orphans {
+        let is_heir = |slot: &FoundSlot| {
+            slot.is_of_application_of(&orphan) && slot.other_user() == Some(user)
+        };
+        if !running.iter().any(is_heir) {
+            found.extend(ForeignBacklog::of_orphan(orphan, user, &mut budget_bytes));
+        }
+    }
+
+    // A slot may have a directory under each root.
+    let mut unique = Vec::<ForeignBacklog>::new();
+    for backlog in found {
+        if backlog.instance.is_none() || unique.iter().all(|it| it.instance != backlog.instance) {
+            unique.push(backlog);
+        }
+    }
+    unique
+}
+
+/// Lists the directories that may hide slots under `root`: of the client `service`, or else of any.
+pub(crate) fn find_unreadable(
+    scan: &Scan,
+    root: &Path,
+    service: Option<&str>,
+) -> Vec<ForeignBacklog> {
+    // A directory with two links has no subdirectory, and so no slot.
+    let hides_slots = |dir: &Path| {
+        !scan.listing(dir).is_complete
+            && is_denied(fs::read_dir(dir))
+            && fs::metadata(dir).is_ok_and(|it| it.nlink() != 2)
+    };
+    if hides_slots(root) {
+        return Vec::from_iter(ForeignBacklog::unreadable(root, root, service));
+    }
+
+    let mut names = match service {
+        Some(service) => scan.names_of_service(root, service),
+        None => scan.listing(root).texts().map(str::to_owned).collect(),
+    };
+    // A volume has these of its own, and none is an application's name.
+    names.retain(|name| name != "lost+found" && !name.starts_with(['.', '@']));
+
+    let mut found = Vec::new();
+    for name in &names {
+        let mut dirs = Vec::new();
+        for location in Location::new(root, root, name).in_both_layouts() {
+            dirs.extend(Some(location.folder(root)).filter(|folder| hides_slots(folder)));
+
+            let slots = scan.entries(&location);
+            let unknown = slots.iter().filter(|slot| slot.lock().is_err()).map(|it| it.spool_dir());
+            dirs.extend(unknown.filter(|dir| is_closed(dir)));
+        }
+        found.extend(dirs.iter().filter_map(|dir| ForeignBacklog::unreadable(dir, root, Some(name))));
+    }
+    found
+}
+
+/// Returns whether we may not read the slot directory `dir`, or the files in it.
+fn is_closed(dir: &Path) -> bool {
+    // Opening the lock file would release a lock of this process.
+    is_denied(fs::read_dir(dir)) || is_denied(file::check_access(&dir.join(LOCK_FILE), libc::R_OK))
+}
+
+fn is_denied<T>(result: io::Result<T>) -> bool {
+    result.is_err_and(|error| error.kind() == io::ErrorKind::PermissionDenied)
+}
