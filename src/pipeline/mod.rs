@@ -57,7 +57,9 @@ use crate::pipeline::shared::warnings::Warnings;
 use crate::pipeline::stop::Stopping;
 use crate::pipeline::telemetry::Telemetry;
 use crate::primitives::clock::Clock;
+use crate::primitives::event::Event;
 use crate::primitives::ids::InstanceId;
+use crate::primitives::warning::WarningKind;
 use crate::ring;
 use crate::ring::{Arena, Registry};
 use crate::stats::Snapshot;
@@ -281,6 +283,10 @@ impl Pipeline {
         }
         let warnings = Warnings::new(&settings, main.counters);
         warnings.extend(of_earlier_runs);
+        if let Some(text) = survey::new_warning_of_missing_volume(&settings) {
+            warnings.add(WarningKind::CrashSafety, text.clone());
+            main.notifier.notify(Event::PromiseWeaker { text });
+        }
 
         let contexts = Vec::from_iter(prepared.iter().map(|it| it.shared.clone()));
         let log_files = LogFiles::open(&settings, &contexts);

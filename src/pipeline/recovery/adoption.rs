@@ -31,6 +31,8 @@ use crate::pipeline::shared::warnings::Warnings;
 use crate::primitives::event::Event;
 use crate::primitives::ids::{InstanceId, Moment};
 use crate::primitives::vec_map::{VecMap, VecSet};
+use crate::primitives::warning::WarningKind;
+use crate::storage::slots::volume::TakeoverWatch;
 use crate::stats::{OTHER_DESTINATION, UNREADABLE_RINGS};
 use crate::storage::slots::{self, Inventory, Location, Scan, ScanThrottle, SlotDirs, pointers};
 
@@ -75,13 +77,18 @@ pub(crate) struct Adoption {
     /// Orphans found so far whose arena this version cannot read.
     unreadable: HashSet<InstanceId>,
     pointer: Option<pointers::PointerWriter>,
+    /// `None` on a local disk, and after its warning.
+    takeover_watch: Option<TakeoverWatch>,
     /// `None` in a relay.
     warnings: Option<Arc<Warnings>>,
 }
 
 impl Adoption {
     pub(crate) fn new(shared: DestinationContext, slot_dirs: SlotDirs, options: Options) -> Self {
+        let own_dir = slot_dirs.location().spool_dir(shared.instance);
+        let is_configured = shared.settings.spool.dir.is_some();
         Self {
+            takeover_watch: is_configured.then(|| TakeoverWatch::new(own_dir)).flatten(),
             pointer: pointer_to(&slot_dirs, &shared),
             shared,
             options,
@@ -238,6 +245,8 @@ impl Adoption {
             return;
         }
 
+        self.check_takeover();
+
         // The first scan is never skipped, so that the statistics include all orphans.
         let is_first = self.listed_at.replace(now).is_none();
         let is_extra = is_first || is_requested;
@@ -267,6 +276,16 @@ impl Adoption {
             self.scan_throttle.record_scan();
         }
         self.has_failed = false;
+    }
+
+    fn check_takeover(&mut self) {
+        let Some(text) = self.takeover_watch.as_ref().and_then(TakeoverWatch::check) else { return };
+        self.takeover_watch = None;
+
+        if let Some(warnings) = &self.warnings {
+            warnings.add(WarningKind::CrashSafety, text.clone());
+        }
+        self.shared.notifier.notify(Event::PromiseWeaker { text });
     }
 
     /// Raises the warnings that a survey of the other slots has newly found.

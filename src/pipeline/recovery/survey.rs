@@ -35,8 +35,9 @@ const WARNED_MAX: usize = 256;
 /// The time in which only one forked process warns of a backlog. A server may fork for each job.
 const FORKED_INTERVAL: Duration = Duration::from_secs(3600);
 
-/// The subject of the warnings about the records of other users.
+/// The subjects of the warnings that are not told apart by their kind.
 const OTHER_USER: &str = "user";
+const MISSING_VOLUME: &str = "volume";
 
 /// Does the part of the survey that needs `/var/tmp`, because a log call may start a pipeline and
 /// must not wait for that disk. Turns the backlogs that a reboot has erased into empty orphans, and
@@ -85,12 +86,7 @@ pub(in crate::pipeline) fn new_warnings_of_other_users(
 
 /// Returns whether this process has yet to warn of the backlogs in `group`, which it must then do.
 pub(crate) fn claim_warning_of_other_user(group: &[&ForeignBacklog]) -> bool {
-    // A directory above the slots has no instance, so its path takes that place.
-    let of_path = |dir: &Path| {
-        let checksum = crc32c(dir.as_os_str().as_encoded_bytes());
-        InstanceId(u128::from(checksum).to_le_bytes())
-    };
-    let instances = group.iter().map(|it| it.instance.unwrap_or_else(|| of_path(&it.dir)));
+    let instances = group.iter().map(|it| it.instance.unwrap_or_else(|| key_of(&it.dir)));
     is_new(OTHER_USER, &Vec::from_iter(instances), group[0].orphan.as_ref())
 }
 
@@ -115,6 +111,19 @@ fn warnings_of_other_users(
         Warning { kind: WarningKind::Undelivered, count, message }
     };
     groups.filter(|(group, _)| is_wanted(group)).map(warning).collect()
+}
+
+/// Returns a warning if `state.dir` has no volume, once for all clients of the process.
+pub(in crate::pipeline) fn new_warning_of_missing_volume(settings: &Settings) -> Option<String> {
+    let is_heard = settings.client.warnings || settings.on_event.is_some();
+    let dir = settings.ring.state_dir.as_deref().filter(|_| is_heard)?;
+    let message = slots::volume::missing_volume(settings)?;
+    is_new(MISSING_VOLUME, &[key_of(dir)], None).then_some(message)
+}
+
+/// Returns what stands for an instance in a warning about the directory `dir`.
+fn key_of(dir: &Path) -> InstanceId {
+    InstanceId(u128::from(crc32c(dir.as_os_str().as_encoded_bytes())).to_le_bytes())
 }
 
 /// Returns a warning if a closed destination with `settings` leaves orphans that it would have

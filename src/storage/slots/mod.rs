@@ -49,6 +49,7 @@ mod slot;
 mod slot_dirs;
 mod sources;
 mod stats_file;
+pub(crate) mod volume;
 mod workers;
 
 #[cfg(feature = "cli")]

@@ -27,8 +27,9 @@ use crate::record::line;
 use crate::stats::Notice;
 use crate::stats::problem::{Problem, ProblemKind};
 use crate::storage::slots;
-use crate::storage::slots::{Scan, SlotDirs};
+use crate::storage::slots::{FoundSlot, Owner, Scan, SlotDirs, volume};
 use crate::sys::fs::file::FileSystem;
+use crate::sys::process;
 use crate::sys::time::wall_clock;
 
 use crate::tools::cli::processes::Processes;
@@ -144,6 +145,7 @@ fn check_destination(
     let mut findings = Findings::default();
 
     check_directories(&mut findings, &settings);
+    check_locks(&mut findings, &settings);
     if let Some(place) = &settings.local.place {
         local::check(&mut findings, place);
     } else if arguments.url.is_some() {
@@ -352,6 +354,26 @@ fn compare_quota(findings: &mut Findings, settings: &Settings, dir: &Path, syste
     }
 }
 
+/// Notes a network file system on which a run holds no lock that we can see, although it has not
+/// closed its client. Whether it was killed or runs elsewhere cannot be known from here.
+fn check_locks(findings: &mut Findings, settings: &Settings) {
+    let may_run = |slot: &FoundSlot| {
+        slot.owner == Owner::Dead && slot.owner_name.as_deref().and_then(process::pid_in).is_some()
+    };
+
+    for root in configured_roots(settings) {
+        let is_remote = FileSystem::of(root).is_ok_and(|system| system.is_remote());
+        if is_remote && slots::find(root).unwrap_or_default().iter().any(may_run) {
+            findings.note(format!(
+                "{} is on a network file system, and a run there was killed or is on a host or \
+                 container whose locks are not visible here; {}",
+                root.display(),
+                volume::SEPARATE_LOCKS_ADVICE
+            ));
+        }
+    }
+}
+
 fn configured_roots(settings: &Settings) -> BTreeSet<&PathBuf> {
     settings.ring.dir.iter().chain(&settings.spool.dir).collect()
 }
@@ -365,7 +387,9 @@ fn file_system(dir: &Path) -> Option<FileSystem> {
 fn check_crash_safety(findings: &mut Findings, settings: &Settings, problems: &[Problem]) {
     let is_hazard = |kind| matches!(kind, ProblemKind::Unsafe | ProblemKind::NoDisk);
     let hazards: Vec<_> = problems.iter().filter(|problem| is_hazard(problem.kind)).collect();
-    if hazards.is_empty() {
+    if let Some(message) = volume::missing_volume(settings) {
+        findings.note(message);
+    } else if hazards.is_empty() {
         findings.good(if !settings.has_rings_in_state_dir() {
             "accepted records survive kill -9 on a host; a container needs state.dir for that"
         } else if settings.spool.dir == settings.ring.dir {
