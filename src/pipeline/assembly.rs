@@ -22,7 +22,7 @@ use crate::pipeline::{StartError, sender};
 use crate::primitives::clock::Clock;
 use crate::ring::Arena;
 use crate::stats::Counters;
-use crate::storage::slots::{Slot, SlotDirs, SlotError};
+use crate::storage::slots::{self, Slot, SlotDirs, SlotError};
 use crate::storage::spool;
 use crate::sys::fs::descriptor;
 use crate::sys::signal::signal_handlers;
@@ -123,6 +123,12 @@ impl Stores {
         counters: Arc<Counters>,
         local_output: Option<Arc<LocalOutput>>,
     ) -> DestinationContext {
+        let mut errors = counters.storage_errors.lock();
+        let spool_dir = self.slot.spool_dir();
+        errors.spool_root = slots::root_above(spool_dir).unwrap_or(spool_dir).to_owned();
+        errors.spool = self.writer.disk_status().why_memory_mode();
+        drop(errors);
+
         // Only a relay watches its flushes, and it has no batcher.
         let has_own_thread = local_output.is_none() || flush_tracker.is_watched();
         let mailbox = Arc::new(Mailbox::new(self.slot.instance(), local_output));

@@ -66,7 +66,8 @@ fn choose_fallback(
 ) -> Option<Fallback> {
     use io::ErrorKind::{PermissionDenied, ReadOnlyFilesystem, Unsupported};
 
-    let is_in_state_dir = settings.has_rings_in_state_dir() && slots::ring_dir_of(settings).is_some();
+    let is_in_state_dir =
+        settings.has_rings_in_state_dir() && slots::ring_dir_of(settings).is_some();
     if !is_in_state_dir || descriptor::is_exhaustion(cause) {
         return None;
     }

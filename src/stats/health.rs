@@ -126,7 +126,8 @@ impl HealthCheck {
 
         problems.extend(self.spool_usage(observed, now));
         problems.extend(self.recent_losses(observed, now));
-        let hazards = hazards(stats, observed.storage_errors).into_iter().filter(|hazard| hazard.is_current);
+        let hazards =
+            hazards(stats, observed.storage_errors).into_iter().filter(|hazard| hazard.is_current);
         problems.extend(hazards.map(|hazard| Problem::new(hazard.kind, hazard.message)));
         let web_page = observed.delivery.web_page_warning();
         problems.extend(web_page.map(|message| Problem::new(ProblemKind::Errors, message)));

@@ -35,8 +35,6 @@ impl DurabilityWarnings {
     pub(crate) fn new(shared: &DestinationContext, spool: &Arc<DiskStatus>, slot: &Slot) -> Self {
         let spool = Arc::clone(spool);
         let spool_root = root_of(slot.spool_dir());
-        shared.counters.storage_errors.lock().spool_root.clone_from(&spool_root);
-
         let notifier = shared.notifier.clone();
         let durability = Self { notifier, spool, spool_root, fallbacks_reported: 0 };
 

@@ -32,8 +32,8 @@ use crate::primitives::event::Event;
 use crate::primitives::ids::{InstanceId, Moment};
 use crate::primitives::vec_map::{VecMap, VecSet};
 use crate::primitives::warning::WarningKind;
-use crate::storage::slots::volume::TakeoverWatch;
 use crate::stats::{OTHER_DESTINATION, UNREADABLE_RINGS};
+use crate::storage::slots::volume::TakeoverWatch;
 use crate::storage::slots::{self, Inventory, Location, Scan, ScanThrottle, SlotDirs, pointers};
 
 /// The delay before a failed adoption is retried. The cause, such as low memory, may be temporary.
@@ -279,7 +279,9 @@ impl Adoption {
     }
 
     fn check_takeover(&mut self) {
-        let Some(text) = self.takeover_watch.as_ref().and_then(TakeoverWatch::check) else { return };
+        let Some(text) = self.takeover_watch.as_ref().and_then(TakeoverWatch::check) else {
+            return;
+        };
         self.takeover_watch = None;
 
         if let Some(warnings) = &self.warnings {

@@ -16,7 +16,9 @@ use crate::primitives::checksum::crc32c;
 use crate::primitives::ids::InstanceId;
 use crate::primitives::plural::counted;
 use crate::primitives::warning::{REBOOT_ERASES, Warning, WarningKind};
-use crate::storage::slots::{ForeignBacklog, FoundSlot, Owner, Owners, Program, Scan, SlotDirs, erased, pointers};
+use crate::storage::slots::{
+    ForeignBacklog, FoundSlot, Owner, Owners, Program, Scan, SlotDirs, erased, pointers,
+};
 use crate::storage::{inspect, slots};
 use crate::sys::fs::file;
 use crate::sys::process::fork;
@@ -95,9 +97,7 @@ fn warnings_of_other_users(
     scan: &Scan,
     is_wanted: fn(&[&ForeignBacklog]) -> bool,
 ) -> Vec<Warning> {
-    // A default directory has only one user.
-    let spool_dirs = settings.service.members.iter().filter_map(|it| it.spool_dir.as_deref());
-    if settings.client.is_in_memory || settings.ring.dir.is_none() && spool_dirs.count() == 0 {
+    if settings.client.is_in_memory || !has_configured_dirs(settings) {
         return Vec::new();
     }
 
@@ -219,7 +219,20 @@ pub(in crate::pipeline) fn left_behind_for_receivers(
             // Adoption waits for the disk of a spool that is missing, which may be full.
             && (survey.is_left_behind(slot) || !slot.spool_dir.exists())
     };
-    let list = || survey.orphans().iter().filter(is_ours).map(|slot| slot.instance).collect();
+    // Nothing shows the destination of an unreadable slot, but it has this destination's name.
+    let is_hidden = |backlog: &ForeignBacklog| {
+        backlog.orphan.is_none() && backlog.name.as_ref() == Some(&settings.client.name)
+    };
+
+    let list = || {
+        let mut left =
+            Vec::from_iter(survey.orphans().iter().filter(is_ours).map(|it| it.instance));
+        if file::effective_user() != 0 && has_configured_dirs(settings) {
+            let hidden = survey.of_other_users().into_iter().filter(is_hidden);
+            left.extend(hidden.filter_map(|backlog| backlog.instance));
+        }
+        left
+    };
     // Unwind safety: nothing is modified, and a corrupt slot must not keep a client from closing.
     catch_unwind(AssertUnwindSafe(list)).unwrap_or_default()
 }
@@ -440,6 +453,11 @@ fn count_records(backlog: &[&FoundSlot], budget_bytes: &mut u64) -> (u64, bool) 
         is_exact &= counted.is_exact;
     }
     (count, is_exact)
+}
+
+/// Only such a directory can have several users.
+fn has_configured_dirs(settings: &Settings) -> bool {
+    settings.ring.dir.is_some() || settings.service.members.iter().any(|it| it.spool_dir.is_some())
 }
 
 /// Returns false for a client that has only local outputs. It starts faster without `/var/tmp`.

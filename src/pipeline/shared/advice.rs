@@ -62,17 +62,18 @@ pub(crate) fn of_other_users(backlogs: &[ForeignBacklog]) -> Vec<(Vec<&ForeignBa
 fn of_other_user(group: &[&ForeignBacklog]) -> String {
     let ForeignBacklog { dir, user, root, name, .. } = group[0];
     let own = file::effective_user();
-    let advice = to_deliver_as(*user, &drain(Some(root), name.as_deref().unwrap_or("NAME")));
+    let command = drain(Some(root), name.as_deref().unwrap_or("NAME"));
 
     let records = group.iter().map(|backlog| backlog.records).sum();
     if records == 0 {
         return format!(
             "user {own} may not read {}, which belongs to user {user}, and so cannot deliver any \
-             records that wait there; {advice}",
+             records that wait there; to deliver them, run `{command}` as that directory's owner",
             dir.display()
         );
     }
 
+    let advice = to_deliver_as(*user, &command);
     let bound = if group.iter().all(|backlog| backlog.is_exact) { "" } else { "at least " };
     format!(
         "an earlier run left {bound}{} in {}, in a spool that belongs to user {user}, which user \

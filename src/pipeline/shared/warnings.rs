@@ -242,8 +242,9 @@ impl Warnings {
 /// delivers waiting records, or why the rings are full.
 fn with_context(mut warning: Warning, of: &DestinationContext) -> Warning {
     if warning.kind == WarningKind::Undelivered && warning.count > 0 {
-        let slot_dirs = SlotDirs::of(&of.settings);
-        let command = advice::drain(Some(&slot_dirs.spool), &slot_dirs.name);
+        // After a fallback, this is not the configured directory.
+        let root = of.counters.storage_errors.lock().spool_root.clone();
+        let command = advice::drain(Some(&root), &of.settings.client.name);
         warning.message = format!("{}; {}", warning.message, advice::to_deliver(&command));
     }
 

@@ -16,6 +16,7 @@ use crate::pipeline::telemetry::{StatsPublisher, Telemetry};
 use crate::pipeline::threads::{BatcherThread, StoppingThread};
 use crate::ring::Registry;
 use crate::stats::monitor::Check;
+use crate::storage::slots::Scan;
 use crate::storage::spool;
 use crate::sys::signal::signals;
 
@@ -306,7 +307,7 @@ fn warn_of_unread_orphans(telemetry: &Telemetry) {
 
 /// A short run of root ends before adoption would warn of these records.
 fn warn_of_other_users(telemetry: &Telemetry) {
-    let scan = crate::storage::slots::Scan::default();
+    let scan = Scan::default();
     telemetry.warnings.extend(survey::new_warnings_of_other_users(telemetry.settings(), &scan));
 }
 

@@ -31,7 +31,7 @@ const REFRESH_INTERVAL: Duration = Duration::from_secs(24 * 3600);
 
 /// Returns the directory of this user's pointers.
 pub(crate) fn own_dir() -> PathBuf {
-    Path::new(PARENT).join(format!("{DEFAULT_DIR_PREFIX}{}", file::effective_user()))
+    Path::new(PARENT).join(format!("{DEFAULT_DIR_PREFIX}-{}", file::effective_user()))
 }
 
 /// The directories of a client that has a `spool.dir`. With `state.dir`, both are the same.

@@ -165,8 +165,8 @@ pub(crate) fn default_root() -> PathBuf {
 /// owns the usual directory, `outside` is appended to the name. It is our user ID in the parent
 /// user namespace.
 fn own_root_in(parent: &Path, user: u32, outside: &str) -> PathBuf {
-    let usual = parent.join(format!("{DEFAULT_DIR_PREFIX}{user}"));
-    let other = parent.join(format!("{DEFAULT_DIR_PREFIX}{user}-{outside}"));
+    let usual = parent.join(format!("{DEFAULT_DIR_PREFIX}-{user}"));
+    let other = parent.join(format!("{DEFAULT_DIR_PREFIX}-{user}-{outside}"));
     let owner = |path: &Path| fs::symlink_metadata(path).map(|metadata| metadata.uid()).ok();
     let is_taken = owner(&usual).is_some_and(|owner| owner != user);
 

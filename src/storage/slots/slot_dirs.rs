@@ -101,10 +101,12 @@ impl SlotDirs {
         slot_dirs.notes.reads_pipes = settings.client.reads_pipes;
 
         // A temporary client takes only what is in the directories that it was given.
-        if settings.has_rings_in_state_dir() && ring_dir.is_some() && !settings.client.is_temporary {
+        if settings.has_rings_in_state_dir() && ring_dir.is_some() && !settings.client.is_temporary
+        {
             let (ring, spool, default) = (&slot_dirs.ring, &slot_dirs.spool, &default_root());
             let pairs = [(ring, spool), (ring, ring), (default, default), (default, spool)];
-            slot_dirs.alternatives = pairs.map(|(ring, spool)| (ring.clone(), spool.clone())).into();
+            slot_dirs.alternatives =
+                pairs.map(|(ring, spool)| (ring.clone(), spool.clone())).into();
         }
         slot_dirs.of_destination(settings)
     }

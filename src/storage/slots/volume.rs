@@ -1,10 +1,9 @@
 //! Recognises directories that seem to keep records, but do not.
 
-use std::fs;
-use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
+use std::{fs, io};
 
 use crate::config::Settings;
 use crate::storage::slots::files::{SLOT_FILE, read_names};
@@ -41,7 +40,12 @@ fn is_on_container_root(dir: &Path) -> bool {
         // FUSE, ZFS or 9p, of which a host's root may be made too.
         Ok(FileSystemKind::Other(_)) => CONTAINER_MARKERS.iter().any(|it| Path::new(it).exists()),
         // On these, a volume can have the same device as the root.
-        Ok(FileSystemKind::Tmpfs | FileSystemKind::Ext | FileSystemKind::Xfs | FileSystemKind::Btrfs)
+        Ok(
+            FileSystemKind::Tmpfs
+            | FileSystemKind::Ext
+            | FileSystemKind::Xfs
+            | FileSystemKind::Btrfs,
+        )
         | Err(_) => false,
     };
 

@@ -15,8 +15,8 @@ use crate::sys::fs::file::{FileSystem, FileSystemKind, effective_user, open_priv
 use crate::sys::process::per_process::PerProcess;
 use crate::sys::sync::mutex::Mutex;
 
-/// The start of the name of each user's default directories, which the user ID follows.
-pub(crate) const DEFAULT_DIR_PREFIX: &str = "logdrive-";
+/// The start of the name of each user's default directories. A hyphen and the user ID follow.
+pub(crate) const DEFAULT_DIR_PREFIX: &str = "logdrive";
 /// The most forced owners that a process remembers.
 const KNOWN_MAX: usize = 16;
 
@@ -67,16 +67,15 @@ pub(crate) fn has_forced_owner(path: &Path, metadata: &Metadata) -> bool {
 
 /// Returns whether `dir` is a user's default directory, in a parent where anybody can create it.
 fn is_default_dir(dir: &Path) -> bool {
+    let start = format!("{DEFAULT_DIR_PREFIX}-{}", effective_user());
     let name = dir.file_name().and_then(|name| name.to_str());
-    let user = name.and_then(|name| name.strip_prefix(DEFAULT_DIR_PREFIX));
     let is_shared = |parent: &Path| {
         parent == Path::new("/dev/shm")
             || parent == Path::new("/var/tmp")
             || parent == std::env::temp_dir()
     };
 
-    user.is_some_and(|user| user.starts_with(&effective_user().to_string()))
-        && dir.parent().is_some_and(is_shared)
+    name.is_some_and(|name| name.starts_with(&start)) && dir.parent().is_some_and(is_shared)
 }
 
 /// Returns whether `path` is a link with which another user may have led us to the volume `device`.

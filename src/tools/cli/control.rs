@@ -10,7 +10,7 @@ use crate::record::directives::Threshold;
 use crate::storage::slots::control;
 use crate::storage::slots::control::{CONTROL_FILE, Request};
 use crate::sys::fs::directory::Directory;
-use crate::sys::fs::file;
+use crate::sys::fs::{file, owner};
 use crate::sys::time::uptime;
 use crate::tools::cli::level_filters::FoundFilter;
 use crate::tools::cli::processes::{Process, Processes, State};
@@ -301,7 +301,7 @@ fn rewrite(root: &Path, name: &str, keys: &[&str], added: &[Request]) -> io::Res
     let owner = directory.owner()?;
     let user = file::effective_user();
     let path = root.join(name);
-    let is_own = || path.symlink_metadata().is_ok_and(|it| crate::sys::fs::owner::is_own(&path, &it));
+    let is_own = || path.symlink_metadata().is_ok_and(|it| owner::is_own(&path, &it));
     if user != 0 && owner != 0 && !is_own() {
         return Err(io::Error::other(format!("it belongs to user {owner}; run as that user")));
     }

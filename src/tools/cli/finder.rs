@@ -104,7 +104,13 @@ impl Finder {
         if let Some(ring) = ring_variable() {
             let spool_roots = spool_roots(&|pointer| pointer.ring == ring);
             let erased = erased(&|slot| slot.ring_root() == ring);
-            return Self { places: vec![Place::on_host(ring)], spool_roots, erased };
+
+            let mut places = vec![Place::on_host(ring)];
+            // A run that could not use its `state.dir` has fallen back to the default directory.
+            if name.is_some() && variable(RING_VARIABLE).is_none() {
+                places.push(Place::on_host(slots::default_root()));
+            }
+            return Self { places, spool_roots, erased };
         }
 
         let mut finder = Self::on_host();

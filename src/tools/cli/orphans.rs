@@ -189,8 +189,10 @@ impl Output {
     fn unserved(&self) -> Vec<FoundSlot> {
         // The directory does not exist if no program has logged yet.
         let found = slots::find_by_rings(&self.rings, Path::new("/")).unwrap_or_default();
-        let (mut dead, living): (Vec<_>, Vec<_>) =
-            found.into_iter().filter(|slot| slot.other_user().is_none()).partition(|slot| slot.owner == Owner::Dead);
+        let (mut dead, living): (Vec<_>, Vec<_>) = found
+            .into_iter()
+            .filter(|slot| slot.other_user().is_none())
+            .partition(|slot| slot.owner == Owner::Dead);
         dead.retain(|orphan| !living.iter().any(|slot| slot.is_of_application_of(orphan)));
         dead
     }

@@ -158,7 +158,8 @@ impl Entry {
     pub(crate) fn has_arena(&self) -> bool {
         let is_in = |dir: PathBuf| dir.join(ARENA_FILE).exists();
         // A client whose own rings have left `state.dir` still finds those of other runs there.
-        let is_beside_spool = || self.location.ring != self.location.spool && is_in(self.spool_dir());
+        let is_beside_spool =
+            || self.location.ring != self.location.spool && is_in(self.spool_dir());
         *self.facts.has_arena.get_or_init(|| is_in(self.ring_dir()) || is_beside_spool())
     }
 

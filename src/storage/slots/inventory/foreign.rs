@@ -151,7 +151,9 @@ pub(crate) fn find_unreadable(
             let unknown = slots.iter().filter(|slot| slot.lock().is_err()).map(|it| it.spool_dir());
             dirs.extend(unknown.filter(|dir| is_closed(dir)));
         }
-        found.extend(dirs.iter().filter_map(|dir| ForeignBacklog::unreadable(dir, root, Some(name))));
+        found.extend(
+            dirs.iter().filter_map(|dir| ForeignBacklog::unreadable(dir, root, Some(name))),
+        );
     }
     found
 }

@@ -292,6 +292,10 @@ fn describe_as_scanned(slot: &Entry) -> FoundSlot {
         Err(error) => Owner::Unknown(error),
     };
 
+    // On a full disk, a process may have only its ring directory.
+    let beside_rings = || Some(read_names(&ring_dir.join(SPOOL_DIR_FILE)).ok()?.1);
+    let owner_name = slot.owner().map(str::to_owned).or_else(beside_rings);
+
     let bytes = |file: &str| fs::symlink_metadata(ring_dir.join(file)).ok().map(|m| m.len());
     FoundSlot {
         name: name.clone(),
@@ -301,7 +305,7 @@ fn describe_as_scanned(slot: &Entry) -> FoundSlot {
         destination: slot.destination().cloned(),
         arena_bytes: bytes(ARENA_FILE),
         unreadable_arena_bytes: bytes(UNREADABLE_ARENA_FILE),
-        owner_name: slot.owner().map(str::to_owned),
+        owner_name,
         owner,
         spool_dir,
         ring_dir,
