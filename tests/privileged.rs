@@ -8,6 +8,8 @@ mod daemons;
 #[path = "privileged/process_one.rs"]
 mod process_one;
 mod support;
+#[path = "privileged/volumes.rs"]
+mod volumes;
 
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::os::unix::process::CommandExt;
@@ -206,4 +208,26 @@ fn drain_fails_if_it_may_not_list_the_spools() {
             assert_eq!(said.contains("nothing to drain"), code == 0, "{said}");
         }
     }
+}
+
+fn run_without_fallocate(command: &mut Command) {
+    // SAFETY: the function makes one system call, and allocates nothing.
+    unsafe { command.pre_exec(forbid_fallocate) };
+}
+
+/// Makes `fallocate` fail with `EPERM` in this process and its descendants, as a sandbox does.
+fn forbid_fallocate() -> std::io::Result<()> {
+    let step = |code: u32, jf, k| libc::sock_filter { code: code as u16, jt: 0, jf, k };
+    let mut filter = [
+        step(libc::BPF_LD | libc::BPF_W | libc::BPF_ABS, 0, 0),
+        step(libc::BPF_JMP | libc::BPF_JEQ | libc::BPF_K, 1, libc::SYS_fallocate as u32),
+        step(libc::BPF_RET, 0, libc::SECCOMP_RET_ERRNO | libc::EPERM as u32),
+        step(libc::BPF_RET, 0, libc::SECCOMP_RET_ALLOW),
+    ];
+    let program = libc::sock_fprog { len: filter.len() as u16, filter: filter.as_mut_ptr() };
+
+    // SAFETY: the program outlives the call, which copies it.
+    let result =
+        unsafe { libc::prctl(libc::PR_SET_SECCOMP, libc::SECCOMP_MODE_FILTER, &raw const program) };
+    if result == 0 { Ok(()) } else { Err(std::io::Error::last_os_error()) }
 }
