@@ -62,6 +62,18 @@ fn deployment_examples_put_the_spool_on_a_volume() {
     }
 }
 
+#[test]
+fn pods_with_a_volume_close_at_sigterm_and_have_no_limit_that_evicts_them() {
+    let examples = Path::new(env!("CARGO_MANIFEST_DIR")).join("examples/integrations/deployment");
+    for file in ["pod.yaml", "deployment-sidecar.yaml"] {
+        let text = std::fs::read_to_string(examples.join(file)).unwrap();
+        assert!(text.contains("command: [tini,") && text.contains("FLUSH_ON_SIGNAL"), "{file}");
+
+        let is_limit = |line: &str| line.contains("sizeLimit") && !line.trim().starts_with('#');
+        assert!(!text.lines().any(is_limit), "{file}");
+    }
+}
+
 /// Parses the environment variables of a Kubernetes manifest or a systemd unit.
 fn variables(text: &str) -> Vec<(OsString, OsString)> {
     let mut variables = Vec::new();

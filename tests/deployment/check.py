@@ -40,7 +40,7 @@ def run_all(step: Callable[[Service, str], None], trials: list[Trial]) -> None:
 def end_on_volume(service: Service, end: str) -> None:
     service.create()
     if end == "stop":
-        # Without an init, C and Python ignore SIGTERM, and are killed after this time.
+        # In an outage, the flush at SIGTERM lasts until the kill that follows after this time.
         service.stop(grace_seconds=1)
     else:
         service.kill()

@@ -65,6 +65,7 @@ spec:
             limits: { memory: 128Mi }
           volumeMounts: [*state-mount]
       volumes:
-        # Room for a spool of 1 GiB, and for up to 24 MiB of rings per process.
+        # It takes 25 MiB for each client in each process, and up to 1 GiB of spool for each name.
+        # Set no sizeLimit: programs cannot see it, and the kubelet evicts a pod that exceeds it.
         - name: state
-          emptyDir: { sizeLimit: 2Gi }
+          emptyDir: {}

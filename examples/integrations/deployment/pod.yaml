@@ -15,6 +15,8 @@ spec:
   containers:
     - name: shop
       image: registry.example/shop:1
+      # Process 1 ignores an unhandled SIGTERM. With -g, worker processes get the signal too.
+      command: [tini, -g, --, /app/shop]
       securityContext:
         allowPrivilegeEscalation: false
         capabilities: { drop: [ALL] }
@@ -29,6 +31,9 @@ spec:
           value: "512MiB"
         - name: LOGDRIVE_CLOSE_DEADLINE
           value: "20s"
+        # A run that is not closed has an unknown end if its successor is on another node.
+        - name: LOGDRIVE_FLUSH_ON_SIGNAL
+          value: "true"
       resources:
         limits:
           memory: 1Gi
@@ -36,7 +41,7 @@ spec:
         - name: state
           mountPath: /var/lib/shop
   volumes:
-    # It needs room for the spool, and for up to 24 MiB of rings per process.
+    # It needs room for the spool, and for 25 MiB for each client in each process.
     - name: state
       persistentVolumeClaim:
         claimName: shop-state

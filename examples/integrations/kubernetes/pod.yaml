@@ -72,8 +72,8 @@ spec:
         - name: state
           mountPath: /var/lib/logdrive
   volumes:
-    # Both survive a container restart.
+    # Both survive a container restart. Set no sizeLimit: the kubelet evicts a pod that exceeds it.
     - name: logs
-      emptyDir: { sizeLimit: 1Gi }
+      emptyDir: {}
     - name: state
-      emptyDir: { sizeLimit: 2Gi }
+      emptyDir: {}
