@@ -191,7 +191,10 @@ impl Pod {
     }
 
     fn is_complete(&self) -> bool {
-        support::logdrive(&["verify", "--strict", text(&self.store())]).status.success()
+        let mut verify = Command::new(env!("CARGO_BIN_EXE_logdrive"));
+        // As on another host, it sees no spools. Otherwise any run named `shop` here would count.
+        verify.env("LOGDRIVE_RING_DIR", self.folder("empty"));
+        verify.args(["verify", "--strict"]).arg(self.store()).output().unwrap().status.success()
     }
 }
 
