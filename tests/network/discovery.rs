@@ -5,17 +5,18 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use crate::namespace::{Namespace, Peer, address, host_port, limit, receiver};
+use crate::namespace::{Namespace, Peer, address, host_port, limit, receiver_with};
 use crate::producer::{Producer, check};
 use crate::support::peers::peer_dir;
 use crate::support::random::Random;
 use crate::support::scale::scaled;
 use crate::support::test_env::{TestEnv, cat_lines, verify};
-use crate::support::{ReceiverProcess, timing, wait};
+use crate::support::{ReceiverProcess, process, timing, wait};
 
 const RECEIVERS: usize = 3;
 const RATE: u64 = 5_000;
 const DNS_PORT: u16 = 53;
+const SERVICE: &str = "_logdrive._tcp.test";
 const CHANGES: usize = 100;
 /// Options that resolve names and rebind at least every second.
 const OPTIONS: &str = "resolve.interval=1s&rebind.interval=1s&batch.bytes=16KiB&codec=none\
@@ -34,10 +35,57 @@ struct Fleet {
 
 impl Fleet {
     fn start() -> Self {
-        let (env, namespace) = (TestEnv::new(), Namespace::new());
-        let start = |number| receiver(&namespace, number, &env.receiver_dir(number));
-        let receivers = (0..RECEIVERS).map(start).collect();
-        Self { env, namespace, receivers }
+        let mut fleet = Self::without_receivers();
+        fleet.receivers = (0..RECEIVERS).map(|number| fleet.receiver(number, &[])).collect();
+        fleet
+    }
+
+    fn without_receivers() -> Self {
+        Self { env: TestEnv::new(), namespace: Namespace::new(), receivers: Vec::new() }
+    }
+
+    fn receiver(&self, number: usize, flags: &[&str]) -> ReceiverProcess {
+        let flags = [flags, &["--consumers"]].concat();
+        receiver_with(&self.namespace, number, &self.env.receiver_dir(number), &flags)
+    }
+
+    /// Runs the command in the namespace, and returns its exit code and all that it has printed.
+    fn logdrive(&self, arguments: &[&str]) -> (Option<i32>, String) {
+        let mut command = self.namespace.command(env!("CARGO_BIN_EXE_logdrive"));
+        let output = command.args(arguments).output().unwrap();
+        (output.status.code(), String::from_utf8([output.stdout, output.stderr].concat()).unwrap())
+    }
+
+    /// Delivers one line to `url`, and returns the warnings.
+    fn ship(&self, url: &str, line: &str) -> String {
+        let file = self.env.file("line");
+        fs::write(&file, format!("{line}\n")).unwrap();
+        let (code, printed) = self.logdrive(&["ship", "--to", url, file.to_str().unwrap()]);
+        assert_eq!(code, Some(0), "{printed}");
+        printed
+    }
+
+    fn stored(&self, number: usize) -> String {
+        String::from_utf8(cat_lines(&[self.env.receiver_dir(number)]).join(&b' ')).unwrap()
+    }
+
+    /// Asserts that `cat`, `verify` and `doctor` fail, and name the `entry`.
+    fn assert_readers_miss(&self, url: &str, entry: &str) {
+        for (command, expected) in [
+            (["cat", url].as_slice(), format!("cannot read {entry} (")),
+            (&["verify", "--since", "1h", url], format!("cannot read {entry} (")),
+            (&["doctor", url], format!("discovery skips {entry}: ")),
+        ] {
+            let (code, printed) = self.logdrive(command);
+            assert!(code != Some(0) && printed.contains(&expected), "{command:?}: {printed}");
+        }
+    }
+
+    /// Serves the SRV records of [`SERVICE`], each of which is a receiver and its priority.
+    fn serve_srv(&self, priorities: &[(usize, u16)]) -> Peer {
+        let zone = self.env.file("zone");
+        replace(&zone, &srv_zone(priorities));
+        name_server(&self.namespace, &zone)
     }
 
     fn producer(&self, host: &str, options: &str) -> Producer {
@@ -102,6 +150,14 @@ fn addresses(numbers: &[usize]) -> String {
     numbers.iter().map(line).collect()
 }
 
+fn srv_zone(priorities: &[(usize, u16)]) -> String {
+    let hosts = (0..RECEIVERS).map(|n| format!("r{n}.test. 0 IN A {}\n", address(n)));
+    let record = |(n, priority): &(usize, u16)| {
+        format!("{SERVICE}. 0 IN SRV {priority} 1 9092 r{n}.test.\n")
+    };
+    hosts.chain(priorities.iter().map(record)).collect()
+}
+
 #[test]
 fn timed_dns_changes_and_a_hung_name_server_do_not_stall_delivery() {
     let mut random = Random::seeded("dns_changes");
@@ -143,14 +199,7 @@ fn timed_dns_changes_and_a_hung_name_server_do_not_stall_delivery() {
 fn timed_srv_records_are_followed() {
     let fleet = Fleet::start();
     let zone = fleet.env.file("zone");
-    let hosts: String =
-        (0..RECEIVERS).map(|n| format!("r{n}.test. 0 IN A {}\n", address(n))).collect();
-    let listed = |priorities: &[(usize, u16)]| {
-        let service = "_logdrive._tcp.test. 0 IN SRV";
-        let line =
-            |(n, priority): &(usize, u16)| format!("{service} {priority} 1 9092 r{n}.test.\n");
-        replace(&zone, &(hosts.clone() + &priorities.iter().map(line).collect::<String>()));
-    };
+    let listed = |priorities: &[(usize, u16)]| replace(&zone, &srv_zone(priorities));
     listed(&[(0, 10), (1, 10)]);
     let _name_server = name_server(&fleet.namespace, &zone);
     let mut producer = fleet.producer("_logdrive._tcp.test", "&discovery=srv");
@@ -167,6 +216,75 @@ fn timed_srv_records_are_followed() {
     });
     fleet.follows(&mut producer, &[0, 2]);
     fleet.end(producer);
+}
+
+#[test]
+fn a_later_srv_priority_replaces_a_full_receiver_and_readers_read_it() {
+    let mut fleet = Fleet::without_receivers();
+    let _name_server = fleet.serve_srv(&[(0, 10), (1, 20), (2, 30)]);
+    let full = fleet.receiver(0, &["--reserve", "900TiB"]);
+    fleet.receivers = vec![fleet.receiver(1, &[]), fleet.receiver(2, &[])];
+    let url = fleet.env.url(&[SERVICE], "discovery=srv");
+    fleet.ship(&url, "first");
+
+    full.kill();
+    let _emptied = fleet.receiver(0, &[]);
+    fleet.ship(&url, "second");
+    assert_eq!([0, 1].map(|number| fleet.stored(number)), ["second", "first"]);
+    assert_eq!(fleet.logdrive(&["cat", &url]), (Some(0), "first\nsecond\n".to_owned()));
+}
+
+#[test]
+fn a_single_lane_leaves_a_frozen_srv_priority_and_returns_to_it() {
+    let fleet = Fleet::start();
+    let _name_server = fleet.serve_srv(&[(0, 10), (1, 20), (2, 20)]);
+    let options = "&discovery=srv&lanes=1&acknowledgement.deadline=2s";
+    let url = fleet.env.url(&[SERVICE], &format!("{OPTIONS}{options}"));
+    let mut producer = Producer::start(&fleet.namespace, 1, &url, 100);
+    fleet.wait_until_only(&mut producer, &[0]);
+
+    process::signal(fleet.receivers[0].id(), "STOP");
+    wait::until("a backup gets records", || {
+        let report = producer.report();
+        report.bytes(&host_port(1)) + report.bytes(&host_port(2)) > 0
+    });
+    process::signal(fleet.receivers[0].id(), "CONT");
+    fleet.wait_until_only(&mut producer, &[0]);
+
+    let report = producer.finish();
+    assert_eq!(report.value("delivered"), report.value("logged"));
+}
+
+#[test]
+fn kafka_bootstraps_from_a_later_srv_priority_only_while_the_first_is_down() {
+    let fleet = Fleet::without_receivers();
+    let _name_server = fleet.serve_srv(&[(0, 10), (1, 20)]);
+    let url = fleet.env.url_with_scheme("kafka", &[SERVICE], "discovery=srv");
+    let _backup = fleet.receiver(1, &[]);
+    fleet.ship(&url, "first");
+    assert_eq!(fleet.logdrive(&["cat", &url]), (Some(0), "first\n".to_owned()));
+
+    let _preferred = fleet.receiver(0, &[]);
+    fleet.ship(&url, "second");
+    assert_eq!([0, 1].map(|number| fleet.stored(number)), ["second", "first"]);
+    assert_eq!(fleet.logdrive(&["cat", &url]), (Some(0), "second\n".to_owned()));
+}
+
+#[test]
+fn clients_skip_an_unusable_entry_and_readers_miss_it() {
+    let fleet = Fleet::start();
+    let _name_server = fleet.serve_srv(&[(0, 10)]);
+    let url = fleet.env.url(&[SERVICE, "_gone._tcp.test"], "discovery=srv");
+    fleet.ship(&url, "by name");
+    assert_eq!(fleet.stored(0), "by name");
+    fleet.assert_readers_miss(&url, "_gone._tcp.test");
+
+    let file = fleet.env.file("receivers");
+    fs::write(&file, format!("{}\nr2.test;9092\n", host_port(1))).unwrap();
+    let options = format!("discovery=file&discovery.file={}", file.display());
+    let url = fleet.env.url(&[host_port(1)], &options);
+    fleet.ship(&url, "by file");
+    fleet.assert_readers_miss(&url, &format!("{} line 2", file.display()));
 }
 
 #[test]

@@ -153,8 +153,18 @@ pub fn host_port(number: usize) -> String {
 
 /// Starts receiver `number` in the namespace.
 pub fn receiver(namespace: &Namespace, number: usize, dir: &std::path::Path) -> ReceiverProcess {
+    receiver_with(namespace, number, dir, &[])
+}
+
+/// Like [`receiver`], with `flags`.
+pub fn receiver_with(
+    namespace: &Namespace,
+    number: usize,
+    dir: &std::path::Path,
+    flags: &[&str],
+) -> ReceiverProcess {
     let command = namespace.command(env!("CARGO_BIN_EXE_logdrive"));
-    ReceiverProcess::start_as(command, host_port(number).parse().unwrap(), dir, &[])
+    ReceiverProcess::start_as(command, host_port(number).parse().unwrap(), dir, flags)
 }
 
 /// Returns the factor by which time limits are extended on this machine.

@@ -34,12 +34,10 @@ pub(super) fn balancer_options(
     let limits_lane = scheme.is_numbered
         && scheme.routing == Routing::AnyServer
         && configured < PARTITION_BATCHES_MAX;
-    // Failback needs a lane to retry the primary while another serves the standby.
-    let lanes_min = 1 + u32::from(settings.transport.standby.is_some());
 
     load_balancer::Options {
-        lanes: fleet.lanes.map_or(0, |lanes| lanes.max(lanes_min) as usize),
-        lanes_max: fleet.lanes_max.max(lanes_min) as usize,
+        lanes: fleet.lanes.unwrap_or(0) as usize,
+        lanes_max: fleet.lanes_max as usize,
         one_lane_per_endpoint: scheme.routing == Routing::Partitions,
         connect_timeout: settings.transport.connect_timeout,
         concurrent_connects_max: fleet.connects_concurrent_max as usize,

@@ -7,6 +7,7 @@ use std::time::Duration;
 use crate::config::{Discovery, Settings};
 use crate::outputs::kafka::wire::ApiKey;
 use crate::outputs::transport::Poller;
+use crate::outputs::transport::discovery::Skipped;
 use crate::outputs::transport::host::authority;
 use crate::pipeline::credentials::CredentialReloader;
 use crate::pipeline::hosts::Hosts;
@@ -78,7 +79,7 @@ impl Cluster {
             if credentials.failures() > 0 {
                 return Err(credentials.last_failure().into());
             }
-            if bootstrap.failures() > 0 {
+            if bootstrap.has_failed() {
                 return Err(format!("discovery failed: {}", bootstrap.last_failure()).into());
             }
             if clock.moment() >= deadline {
@@ -101,12 +102,15 @@ impl Cluster {
         self.settings.proxy.route.proxy_for(name, *port).is_some()
     }
 
-    /// Returns the hosts of the URL or from discovery, and those on standby.
+    /// Returns the hosts of the URL or from discovery, and then those on standby.
     pub(super) fn hosts(&mut self) -> Vec<Endpoint> {
         self.bootstrap.update();
-        let primary = self.bootstrap.endpoints().into_iter().map(|it| (it.host, it.port));
-        let hosts = primary.chain(self.settings.standby());
-        hosts.map(|(host, port)| Endpoint::new(host, port)).collect()
+        self.bootstrap.all().map(|it| Endpoint::new(it.host.clone(), it.port)).collect()
+    }
+
+    /// Returns the entries that discovery has left out of [`Cluster::hosts`].
+    pub(super) fn skipped(&self) -> &[Skipped] {
+        self.bootstrap.skipped()
     }
 
     /// Returns whether the server at `endpoint` is connected, and serves `api`.
@@ -145,12 +149,14 @@ impl Cluster {
         known: impl Iterator<Item = Endpoint>,
         request: &Request<'_>,
     ) -> Result<Response, Failure> {
-        self.bootstrap.update();
-        let bootstrap =
-            self.bootstrap.endpoints().into_iter().map(|it| Endpoint::new(it.host, it.port));
-        let mut endpoints = Vec::from_iter(bootstrap.chain(known));
-        endpoints.sort_by_cached_key(|it| (!self.connections.contains_key(it), it.clone()));
-        endpoints.dedup();
+        let mut endpoints = self.hosts();
+        for broker in known {
+            if !endpoints.contains(&broker) {
+                endpoints.push(broker);
+            }
+        }
+        // The sort is stable, so the others stay in priority order.
+        endpoints.sort_by_key(|it| !self.connections.contains_key(it));
 
         let mut causes = Vec::new();
         for endpoint in endpoints {

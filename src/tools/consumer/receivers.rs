@@ -2,13 +2,14 @@
 //!
 //! Each address of each host is read by itself, whatever the receiver advertises. One that fails is
 //! left out and reported. So is one whose name no longer has its address, because DNS may drop a
-//! receiver that is down.
+//! receiver that is down, and so is an entry that discovery has skipped.
 
 use std::collections::{BTreeSet, HashSet};
 use std::net::{SocketAddr, ToSocketAddrs};
 use std::ops::RangeInclusive;
 
 use crate::config::Settings;
+use crate::outputs::transport::discovery::Skipped;
 use crate::primitives::clock::Clock;
 use crate::primitives::end::End;
 use crate::record::line;
@@ -36,6 +37,7 @@ pub(crate) struct Receivers {
     /// The connections for each URL.
     clusters: Vec<SharedCluster>,
     remotes: Vec<Remote>,
+    skipped: Vec<Skipped>,
     next_number: usize,
     /// The topics of a timeline. The verifier needs all, because they share their record numbers.
     topics: Option<BTreeSet<String>>,
@@ -54,6 +56,7 @@ impl Receivers {
         Ok(Self {
             clusters: urls.iter().map(Cluster::shared).collect::<Result<_, _>>()?,
             remotes: Vec::new(),
+            skipped: Vec::new(),
             next_number: 0,
             topics: None,
             consumer: Consumer::new(i64::MAX..=i64::MAX),
@@ -101,10 +104,18 @@ impl Receivers {
     /// Finds the present addresses, and which of them are distinct receivers.
     fn connect(&mut self) {
         let mut located = HashSet::new();
+        self.skipped.clear();
         for cluster in self.clusters.clone() {
             let hosts = cluster.borrow_mut().hosts();
             for host in hosts {
                 located.extend(self.locate(&cluster, host));
+            }
+
+            // The URLs of several topics can have the same source.
+            for entry in cluster.borrow().skipped() {
+                if !self.skipped.contains(entry) {
+                    self.skipped.push(entry.clone());
+                }
             }
         }
 
@@ -229,6 +240,11 @@ impl Receivers {
             let cause = cause.map(|cause| cause.replace(&format!("{endpoint}: "), ""));
             // A server's text may contain terminal escape sequences.
             servers.push(Server { name, problem: cause.map(|it| line::plain(it.as_bytes())) });
+        }
+
+        for Skipped { place, reason } in &self.skipped {
+            let problem = Some(line::plain(reason.as_bytes()));
+            servers.push(Server { name: line::plain(place.as_bytes()), problem });
         }
         servers
     }

@@ -7,7 +7,7 @@
 
 use std::path::PathBuf;
 
-use crate::outputs::transport::discovery::{DiscoveryError, HostSource, Hosts, checked};
+use crate::outputs::transport::discovery::{DiscoveryError, HostSource, Hosts, Listing, Skipped};
 use crate::outputs::transport::host::parse_host;
 use crate::outputs::transport::private_file;
 
@@ -15,25 +15,24 @@ use crate::outputs::transport::private_file;
 pub(crate) struct FileSource {
     path: PathBuf,
     port: u16,
-    skipped: Option<DiscoveryError>,
 }
 
 impl FileSource {
     /// Creates a source for the file at `path`, which need not exist yet. `port` is used for
     /// entries without a port.
     pub(crate) fn new(path: PathBuf, port: u16) -> Self {
-        Self { path, port, skipped: None }
+        Self { path, port }
     }
 }
 
 impl HostSource for FileSource {
-    fn hosts(&mut self) -> Result<Hosts, DiscoveryError> {
-        self.skipped = None;
+    fn hosts(&mut self) -> Result<Listing, DiscoveryError> {
         let path = self.path.display().to_string();
         let bytes = private_file::read(&self.path)?;
         let text = String::from_utf8_lossy(&bytes);
 
         let mut hosts = Hosts::new();
+        let mut skipped = Vec::new();
         for (index, line) in text.lines().enumerate() {
             let listed = line.split('#').next().unwrap_or_default();
             let entries = listed.split([',', ' ', '\t', '\r']).filter(|entry| !entry.is_empty());
@@ -42,17 +41,12 @@ impl HostSource for FileSource {
                     Ok(host) => hosts.push(host),
                     Err(error) => {
                         let place = format!("{path} line {}", index + 1);
-                        let malformed = DiscoveryError::Malformed { place, error };
-                        self.skipped.get_or_insert(malformed);
+                        skipped.push(Skipped::new(place, error));
                     }
                 }
             }
         }
-        checked(&path, hosts)
-    }
-
-    fn skipped(&mut self) -> Option<DiscoveryError> {
-        self.skipped.take()
+        Listing::new(&path, vec![hosts], skipped)
     }
 }
 
@@ -74,8 +68,9 @@ mod tests {
             "a, b:1\t[::1]:7",
         ] {
             std::fs::write(&path, text).unwrap();
-            assert_eq!(source.hosts().unwrap(), expected, "{text}");
-            assert!(source.skipped().is_none(), "{text}");
+            let listing = source.hosts().unwrap();
+            assert_eq!(listing.groups.concat(), expected, "{text}");
+            assert_eq!(listing.skipped, [], "{text}");
         }
         std::fs::write(&path, "# nobody\n").unwrap();
         assert!(message(&mut source).contains("receivers lists no host"));
@@ -88,9 +83,10 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("receivers");
         std::fs::write(&path, b"a:1\nb:0\nc:2\n\xff\n").unwrap();
-        let mut source = FileSource::new(path, 514);
-        assert_eq!(source.hosts().unwrap(), [("a".to_owned(), 1), ("c".to_owned(), 2)]);
-        let told = source.skipped().unwrap().to_string();
+        let listing = FileSource::new(path, 514).hosts().unwrap();
+        assert_eq!(listing.groups, [[("a".to_owned(), 1), ("c".to_owned(), 2)]]);
+        assert_eq!(listing.skipped.len(), 2);
+        let told = listing.skipped[0].to_string();
         assert!(told.contains("receivers line 2: `b:0` has no valid port"), "{told}");
     }
 }

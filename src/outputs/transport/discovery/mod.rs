@@ -4,25 +4,26 @@
 //! fails, the previous list stays in use. A new source needs a module here, a variant of
 //! `config::Discovery` and a match arm in `pipeline/sender/connections/hosts.rs`.
 //!
-//! A published list has from 1 to [`HOSTS_MAX`] hosts, without duplicates.
+//! One unusable entry does not fail a fetch: the source skips it, and notes it in the [`Listing`].
 
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::outputs::transport::host::HostError;
 use crate::outputs::transport::poller::Waker;
 use crate::outputs::transport::private_file::Unreadable;
-use crate::primitives::{own_thread, sort};
+use crate::primitives::own_thread;
 use crate::sys::sync::mutex::{Condvar, Mutex};
 
 mod file;
+mod listing;
 #[cfg(feature = "srv")]
 mod srv;
 #[cfg(feature = "zookeeper")]
 mod zookeeper;
 
 pub(crate) use file::FileSource;
+pub(crate) use listing::{Listing, Skipped};
 #[cfg(feature = "srv")]
 pub(crate) use srv::SrvSource;
 #[cfg(feature = "zookeeper")]
@@ -37,13 +38,7 @@ pub(crate) type Hosts = Vec<(String, u16)>;
 /// A provider of the current server list.
 pub(crate) trait HostSource: Send {
     /// Fetches the current server list. May block, subject to the source's own timeouts.
-    fn hosts(&mut self) -> Result<Hosts, DiscoveryError>;
-
-    /// If the last call to `hosts` skipped malformed entries in the server list, returns the error
-    /// for the first of them and clears it.
-    fn skipped(&mut self) -> Option<DiscoveryError> {
-        None
-    }
+    fn hosts(&mut self) -> Result<Listing, DiscoveryError>;
 }
 
 /// Why the server list could not be fetched. The previous list stays in use.
@@ -51,32 +46,25 @@ pub(crate) trait HostSource: Send {
 pub(crate) enum DiscoveryError {
     #[error("discovery.file: {0}")]
     Unreadable(#[from] Unreadable),
-    /// An entry is not a valid host.
-    #[error("{place}: {error}")]
-    Malformed {
-        /// The file line or ZooKeeper node that holds the entry.
-        place: String,
-        error: HostError,
-    },
+    /// Every entry was skipped. This is the first one.
+    #[error("{0}")]
+    Unusable(Skipped),
     #[error("{0} lists no host; keeping the previous list")]
     Empty(String),
     #[error("{place} lists {given} hosts, at most {HOSTS_MAX} are allowed")]
     TooMany { place: String, given: usize },
-    /// The DNS or ZooKeeper query failed.
+    /// The resolver's configuration or ZooKeeper cannot be read.
     #[error("{place}: {reason}")]
-    Refused {
-        /// The DNS name or ZooKeeper node that was queried.
-        place: String,
-        reason: String,
-    },
+    Refused { place: String, reason: String },
 }
 
 #[derive(Default)]
 struct State {
-    found: Option<Hosts>,
+    found: Option<Listing>,
     failures: u64,
-    /// The error of the latest fetch, if any.
-    last_failure: Option<DiscoveryError>,
+    /// Why the latest fetch has failed, or what it has skipped.
+    last_failure: Option<String>,
+    has_failed: bool,
     is_stopped: bool,
 }
 
@@ -108,7 +96,7 @@ impl Discovery {
     }
 
     /// Returns the server list if it has changed since the last call.
-    pub(crate) fn take(&self) -> Option<Hosts> {
+    pub(crate) fn take(&self) -> Option<Listing> {
         self.shared.state.lock().found.take()
     }
 
@@ -117,9 +105,14 @@ impl Discovery {
         self.shared.state.lock().failures
     }
 
-    /// Returns the error of the latest fetch, or an empty string.
+    /// Returns whether the latest fetch has given no list.
+    pub(crate) fn has_failed(&self) -> bool {
+        self.shared.state.lock().has_failed
+    }
+
+    /// Returns why the latest fetch has failed or what it has skipped, or else an empty string.
     pub(crate) fn last_failure(&self) -> String {
-        self.shared.state.lock().last_failure.as_ref().map(ToString::to_string).unwrap_or_default()
+        self.shared.state.lock().last_failure.clone().unwrap_or_default()
     }
 }
 
@@ -136,42 +129,32 @@ fn poll_source(
     interval: Duration,
     waker: &Waker,
 ) {
-    let mut known = Hosts::new();
+    let mut known = None;
     loop {
         let answer = source.hosts();
-        let skipped = source.skipped();
 
         let mut state = shared.state.lock();
-        state.last_failure = match answer {
-            Ok(hosts) if hosts != known => {
-                known.clone_from(&hosts);
-                state.found = Some(hosts);
-                waker.wake();
-                skipped
-            }
-            Ok(_unchanged) => skipped,
-            Err(failure) => Some(failure),
+        state.has_failed = answer.is_err();
+        state.last_failure = match &answer {
+            Ok(listing) => listing.warning(),
+            Err(failure) => Some(failure.to_string()),
         };
         if state.last_failure.is_some() {
             state.failures += 1;
+        }
+
+        if let Ok(listing) = answer
+            && known.as_ref() != Some(&listing)
+        {
+            known = Some(listing.clone());
+            state.found = Some(listing);
+            waker.wake();
         }
 
         let state = shared.stopped.wait_timeout_while(state, interval, |state| !state.is_stopped);
         if state.is_stopped {
             return;
         }
-    }
-}
-
-/// Sorts and deduplicates `hosts`, and fails if the list is empty or too long. `place` names the
-/// list's source in errors.
-fn checked(place: &str, mut hosts: Hosts) -> Result<Hosts, DiscoveryError> {
-    sort::ascending(&mut hosts);
-    hosts.dedup();
-    match hosts.len() {
-        0 => Err(DiscoveryError::Empty(place.to_owned())),
-        1..=HOSTS_MAX => Ok(hosts),
-        given => Err(DiscoveryError::TooMany { place: place.to_owned(), given }),
     }
 }
 
@@ -185,8 +168,8 @@ mod tests {
     struct Told(mpsc::Receiver<Hosts>);
 
     impl HostSource for Told {
-        fn hosts(&mut self) -> Result<Hosts, DiscoveryError> {
-            self.0.try_recv().map_err(|_| DiscoveryError::Empty("nobody".to_owned()))
+        fn hosts(&mut self) -> Result<Listing, DiscoveryError> {
+            Listing::new("nobody", Vec::from_iter(self.0.try_recv()), Vec::new())
         }
     }
 
@@ -205,22 +188,12 @@ mod tests {
         let mut lists = Vec::new();
         while lists.last() != Some(&second) {
             poller.wait(Some(Duration::from_secs(30)), |_| {}).unwrap();
-            lists.extend(discovery.take());
+            lists.extend(discovery.take().map(|listing| listing.groups.concat()));
         }
         assert!(lists.len() <= 2, "an unchanged list was handed on: {lists:?}");
         while discovery.failures() < 3 {
             std::thread::yield_now();
         }
         assert_eq!(discovery.take(), None);
-    }
-
-    #[test]
-    fn lists_are_bounded_and_never_empty() {
-        assert!(matches!(checked("x", Vec::new()), Err(DiscoveryError::Empty(_))));
-        let host = |n: usize| (format!("h{n}"), 1);
-        assert_eq!(checked("x", (0..HOSTS_MAX).map(host).collect()).unwrap().len(), HOSTS_MAX);
-        let refused = checked("x", (0..=HOSTS_MAX).map(host).collect()).unwrap_err();
-        assert_eq!(refused.to_string(), "x lists 1025 hosts, at most 1024 are allowed");
-        assert_eq!(checked("x", vec![host(1), host(1)]).unwrap(), [host(1)]);
     }
 }

@@ -1,13 +1,13 @@
 //! Discovery from DNS SRV records (RFC 2782).
 //!
-//! Priorities are followed, but weights are ignored, since the load balancer measures each server.
-//! The targets are resolved like any other host.
+//! Each priority is a group of the listing. Weights are ignored, since the load balancer measures
+//! each server. The targets are resolved like any other host.
 //!
 //! The C library has no safe interface for SRV records, so `rsdns` queries the name servers in
 //! `/etc/resolv.conf`, following its search rules. The file is reread each time.
 
 use std::io::ErrorKind;
-use std::net::{IpAddr, SocketAddr, TcpStream};
+use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -15,25 +15,30 @@ use resolv_conf::Config;
 use rsdns::Error;
 use rsdns::clients::ClientConfig;
 use rsdns::clients::std::Client;
-use rsdns::message::RCode;
-use rsdns::records::Class;
+use rsdns::message::reader::MessageReader;
+use rsdns::message::{RCode, RecordsSection};
 use rsdns::records::data::Srv;
+use rsdns::records::{Class, Type};
 
-use crate::outputs::transport::discovery::{DiscoveryError, HostSource, Hosts, checked};
+use crate::outputs::transport::discovery::{DiscoveryError, HostSource, Hosts, Listing, Skipped};
 use crate::outputs::transport::host::own_name;
 use crate::primitives::vec_map::VecMap;
-use crate::sys::process::gate;
 
 /// How long one name server may take, over all its retries.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
-/// The connect timeout when probing whether an SRV target is reachable.
-const REACH_TIMEOUT: Duration = Duration::from_secs(1);
+/// The largest DNS message, which only TCP can carry.
+const MESSAGE_BYTES_MAX: usize = 65_535;
 const DNS_PORT: u16 = 53;
 const RESOLV_CONF: &str = "/etc/resolv.conf";
 
+/// The SRV records of one name, each of which may be malformed.
+type Records = Vec<Result<Srv, Error>>;
+
 /// Reads the server list from SRV records.
 pub(crate) struct SrvSource {
-    names: Vec<String>,
+    /// Each name, with the groups of its latest answer. They stay in use while its lookups
+    /// fail, as the addresses of a host name do.
+    names: Vec<(String, Vec<Hosts>)>,
     resolv_conf: PathBuf,
     port: u16,
 }
@@ -42,57 +47,105 @@ impl SrvSource {
     /// Creates a source that queries the SRV records of `names`, such as
     /// `_logdrive._tcp.example.com`.
     pub(crate) fn new(names: Vec<String>) -> Self {
+        let names = names.into_iter().map(|name| (name, Vec::new())).collect();
         Self { names, resolv_conf: PathBuf::from(RESOLV_CONF), port: DNS_PORT }
     }
 
     fn config(&self) -> Result<Config, DiscoveryError> {
-        let place = self.resolv_conf.display().to_string();
-        let refused = |reason| DiscoveryError::Refused { place: place.clone(), reason };
         let text = match std::fs::read(&self.resolv_conf) {
+            Ok(text) => text,
             Err(error) if error.kind() == ErrorKind::NotFound => Vec::new(),
-            read => read.map_err(|error| refused(error.to_string()))?,
-        };
-        Config::parse(&text).map_err(|error| refused(error.to_string()))
-    }
-
-    /// Queries the SRV records of `name`. Tries each candidate from the DNS search list with each
-    /// name server, until one query returns records.
-    fn query(&self, config: &Config, name: &str) -> Result<Vec<Srv>, DiscoveryError> {
-        let servers = config.get_nameservers_or_local();
-        let mut reason = None;
-        for name in search_names(config, name) {
-            for server in servers.iter().map(IpAddr::from) {
-                let server = SocketAddr::new(server, self.port);
-                let client =
-                    ClientConfig::with_nameserver(server).set_query_lifetime(ANSWER_TIMEOUT);
-                let answer = Client::new(client)
-                    .and_then(|mut client| client.query_rrset::<Srv>(&name, Class::IN));
-
-                let error = match answer {
-                    Ok(records) => return Ok(records.rdata),
-                    Err(error) => error,
-                };
-                reason.get_or_insert_with(|| format!("{server}: {error}"));
-                if matches!(error, Error::NoAnswer | Error::BadResponseCode(RCode::NXDOMAIN)) {
-                    break;
-                }
+            Err(error) => {
+                let place = self.resolv_conf.display().to_string();
+                return Err(DiscoveryError::Refused { place, reason: error.to_string() });
             }
-        }
+        };
 
-        let reason = reason.unwrap_or_default();
-        Err(DiscoveryError::Refused { place: name.to_owned(), reason })
+        // The C library also ignores what it does not understand.
+        let (config, _ignored) = Config::parse_with_errors(&text);
+        Ok(config)
     }
 }
 
 impl HostSource for SrvSource {
-    fn hosts(&mut self) -> Result<Hosts, DiscoveryError> {
+    fn hosts(&mut self) -> Result<Listing, DiscoveryError> {
         let config = self.config()?;
-        let mut hosts = Hosts::new();
-        for name in &self.names {
-            hosts.extend(best_targets(&self.query(&config, name)?));
+        let mut skipped = Vec::new();
+        let mut has_answer = false;
+        for (name, known) in &mut self.names {
+            match query(&config, self.port, name) {
+                Ok(records) => {
+                    *known = by_priority(name, records, &mut skipped);
+                    has_answer = true;
+                }
+                Err(reason) => skipped.push(Skipped::new(name.as_str(), reason)),
+            }
         }
-        checked(&self.names.join(","), hosts)
+
+        // Priorities compare only within a name, so the preferred targets of all names are used.
+        let mut groups: Vec<Hosts> = Vec::new();
+        for (_, known) in self.names.iter().filter(|_| has_answer) {
+            groups.resize(groups.len().max(known.len()), Hosts::new());
+            for (group, hosts) in groups.iter_mut().zip(known) {
+                group.extend(hosts.iter().cloned());
+            }
+        }
+
+        let names = Vec::from_iter(self.names.iter().map(|(name, _)| name.as_str()));
+        Listing::new(&names.join(","), groups, skipped)
     }
+}
+
+/// Queries the SRV records of `name`. Tries each candidate from the DNS search list with each name
+/// server, until one query returns records. Otherwise returns the first error.
+fn query(config: &Config, port: u16, name: &str) -> Result<Records, String> {
+    let servers = config.get_nameservers_or_local();
+    let mut reason = None;
+    for name in search_names(config, name) {
+        for server in servers.iter().map(IpAddr::from) {
+            let server = SocketAddr::new(server, port);
+            let error = match query_server(server, &name) {
+                Ok(records) => return Ok(records),
+                Err(error) => error,
+            };
+
+            reason.get_or_insert_with(|| format!("{server}: {error}"));
+            if matches!(error, Error::NoAnswer | Error::BadResponseCode(RCode::NXDOMAIN)) {
+                break;
+            }
+        }
+    }
+    Err(reason.unwrap_or_default())
+}
+
+/// Reads the records one by one, because `Client::query_rrset` rejects a whole answer if one target
+/// is not a host name.
+fn query_server(server: SocketAddr, name: &str) -> Result<Records, Error> {
+    let config = ClientConfig::with_nameserver(server).set_query_lifetime(ANSWER_TIMEOUT);
+    let mut message = vec![0; MESSAGE_BYTES_MAX];
+    let length = Client::new(config)?.query_raw(name, Type::SRV, Class::IN, &mut message)?;
+    message.truncate(length);
+
+    let mut reader = MessageReader::new(&message)?;
+    let flags = reader.header()?.flags;
+    if flags.truncated() {
+        return Err(Error::MessageTruncated);
+    }
+    if flags.response_code() != RCode::NOERROR {
+        return Err(Error::BadResponseCode(flags.response_code()));
+    }
+
+    reader.skip_questions()?;
+    let mut records = Records::new();
+    while reader.has_records_in(RecordsSection::Answer) {
+        let marker = reader.record_marker()?;
+        reader.skip_record_data(&marker)?;
+        // The others are the aliases that lead to them.
+        if marker.rtype() == Type::SRV {
+            records.push(reader.record_data_at(&marker));
+        }
+    }
+    if records.is_empty() { Err(Error::NoAnswer) } else { Ok(records) }
 }
 
 /// Returns the names to try, according to the search list and `ndots` of resolv.conf(5).
@@ -116,92 +169,129 @@ fn search_names(config: &Config, name: &str) -> Vec<String> {
     names
 }
 
-/// Returns the hosts of the most preferred (lowest) SRV priority that has a reachable host. If none
-/// is reachable, returns those of the most preferred priority.
-///
-/// Records with the target `.`, which means that the service is not offered, are ignored.
-fn best_targets(records: &[Srv]) -> Hosts {
-    let mut by_priority = VecMap::<u16, Hosts>::new();
+/// Returns the targets of each priority of `name`, the preferred (lowest) first. Adds the unusable
+/// records to `skipped`.
+fn by_priority(name: &str, records: Records, skipped: &mut Vec<Skipped>) -> Vec<Hosts> {
+    let mut groups = VecMap::<u16, Hosts>::new();
     for record in records {
-        let name = record.target.as_str().trim_end_matches('.').to_ascii_lowercase();
-        if !name.is_empty() && record.port != 0 {
-            by_priority.get_or_insert_default(record.priority).push((name, record.port));
+        let mut skip = |reason| skipped.push(Skipped::new(format!("a record of {name}"), reason));
+        let record = match record {
+            Ok(record) => record,
+            Err(error) => {
+                skip(format!("its target is not a host name: {error}"));
+                continue;
+            }
+        };
+
+        let host = record.target.as_str().trim_end_matches('.').to_ascii_lowercase();
+        match (host.as_str(), record.port) {
+            // The target `.` means that the service is not offered.
+            ("", _) => {}
+            (_, 0) => skip(format!("{host} has the port 0")),
+            (_, port) => groups.get_or_insert_default(record.priority).push((host, port)),
         }
     }
-
-    // With a single priority there is no choice, so nothing is probed.
-    let is_reached = |hosts: &Hosts| hosts.iter().any(is_reachable);
-    let reached =
-        if by_priority.len() > 1 { by_priority.values().position(is_reached) } else { None };
-    by_priority.into_values().nth(reached.unwrap_or(0)).unwrap_or_default()
-}
-
-fn is_reachable((name, port): &(String, u16)) -> bool {
-    let accepts = |address| TcpStream::connect_timeout(&address, REACH_TIMEOUT).is_ok();
-    gate::look_up(name, *port).is_ok_and(|addresses| addresses.into_iter().any(accepts))
+    groups.into_values().collect()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use rsdns::names::Name;
-    use socket2::{Domain, Socket, Type};
     use std::net::UdpSocket;
 
-    fn record(priority: u16, port: u16, target: &str) -> Srv {
-        Srv { priority, weight: 1, port, target: target.parse::<Name>().unwrap() }
+    const NXDOMAIN: u8 = 3;
+    const REFUSED: u8 = 5;
+
+    /// A response code, and the priority, port and one-label target of each record.
+    type Answer = (u8, &'static [(u16, u16, &'static str)]);
+
+    fn response(query: &[u8], (code, records): Answer) -> Vec<u8> {
+        let name_end = 12 + query[12..].iter().position(|byte| *byte == 0).unwrap();
+        let mut message = query[..name_end + 5].to_vec();
+        message[2..12].copy_from_slice(&[0x81, code, 0, 1, 0, records.len() as u8, 0, 0, 0, 0]);
+        for (priority, port, target) in records {
+            let mut data = [*priority, 1, *port].map(u16::to_be_bytes).concat();
+            if !target.is_empty() {
+                data.push(target.len() as u8);
+                data.extend(target.bytes());
+            }
+            data.push(0);
+            message.extend([0xc0, 12, 0, 33, 0, 1, 0, 0, 0, 0, 0, data.len() as u8]);
+            message.extend(data);
+        }
+        message
+    }
+
+    /// Returns a source for `names` whose name server gives these `answers` in turn.
+    fn source(folder: &std::path::Path, names: &[&str], answers: &'static [Answer]) -> SrvSource {
+        let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
+        let port = socket.local_addr().unwrap().port();
+        let serve = move || {
+            for answer in answers {
+                let mut query = [0; 512];
+                let (length, from) = socket.recv_from(&mut query).unwrap();
+                socket.send_to(&response(&query[..length], *answer), from).unwrap();
+            }
+        };
+        std::thread::Builder::new().spawn(serve).unwrap();
+
+        // The C library tolerates the first three lines.
+        let text = "options retrans:1\nserch x\ndomain a b\nnameserver 127.0.0.1\n";
+        let resolv_conf = folder.join("resolv.conf");
+        std::fs::write(&resolv_conf, text).unwrap();
+        let names = names.iter().map(|name| (*name).to_owned());
+        SrvSource { resolv_conf, port, ..SrvSource::new(names.collect()) }
+    }
+
+    fn shown(listing: &Listing) -> Vec<String> {
+        let names = |group: &Hosts| String::from_iter(group.iter().map(|(name, _)| name.as_str()));
+        listing.groups.iter().map(names).collect()
     }
 
     #[test]
-    fn backup_targets_are_used_only_if_preferred_ones_are_unreachable_and_dot_is_ignored() {
-        let host = |name: &str, port| (name.to_owned(), port);
-        // A bound socket refuses connections until it listens. Closing a listener is not reliable:
-        // another test's forked child may still hold it, or another test may get its port.
-        let [(_down, down_at), (first, at), (spare, spare_at)] = [(); 3].map(|()| {
-            let socket = Socket::new(Domain::IPV4, Type::STREAM, None).unwrap();
-            socket.bind(&SocketAddr::from(([127, 0, 0, 1], 0)).into()).unwrap();
-            let port = socket.local_addr().unwrap().as_socket().unwrap().port();
-            (socket, port)
-        });
-        let target = "127.0.0.1.";
-        let records = [
-            record(20, spare_at, target),
-            record(10, down_at, "LOCALHOST."),
-            record(10, at, target),
+    fn every_priority_is_listed_by_its_rank_within_its_name_and_dot_is_ignored() {
+        let folder = tempfile::tempdir().unwrap();
+        let answers: &[Answer] = &[
+            (0, &[(20, 1, "c"), (10, 1, "A"), (30, 1, "d"), (10, 1, "b"), (0, 0, "")]),
+            (0, &[(25, 1, "e")]),
         ];
-        let primaries = [host("localhost", down_at), host("127.0.0.1", at)];
-        assert_eq!(best_targets(&records), primaries, "no host is reachable");
-        spare.listen(8).unwrap();
-        assert_eq!(best_targets(&records), [host("127.0.0.1", spare_at)]);
-        first.listen(8).unwrap();
-        assert_eq!(best_targets(&records), primaries);
-        assert_eq!(best_targets(&[record(0, 0, "a.")]), []);
-        assert_eq!(best_targets(&[]), []);
+        let listing = source(folder.path(), &["one.", "two."], answers).hosts().unwrap();
+        assert_eq!(shown(&listing), ["abe", "c", "d"]);
+        assert_eq!(listing.skipped, []);
     }
 
-    /// Starts a name server that answers one query with REFUSED (RCODE 5).
-    fn refusing_server() -> SocketAddr {
-        let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
-        let address = socket.local_addr().unwrap();
-        let refuse = move || {
-            let mut request = [0; 512];
-            let (length, from) = socket.recv_from(&mut request).unwrap();
-            request[2] |= 0x80;
-            request[3] = 5;
-            socket.send_to(&request[..length], from).unwrap();
-        };
-        std::thread::Builder::new().spawn(refuse).unwrap();
-        address
+    #[test]
+    fn an_unusable_record_is_skipped() {
+        let folder = tempfile::tempdir().unwrap();
+        let answers: &[Answer] = &[(0, &[(1, 1, "a:9092"), (1, 0, "b"), (1, 1, "c")])];
+        let listing = source(folder.path(), &["one."], answers).hosts().unwrap();
+        assert_eq!(shown(&listing), ["c"]);
+        let [target, port] = &listing.skipped[..] else { panic!("{listing:?}") };
+        assert!(target.reason.starts_with("its target is not a host name"), "{target}");
+        assert_eq!(port.to_string(), "a record of one.: b has the port 0");
+    }
+
+    #[test]
+    fn a_failing_name_is_reported_and_keeps_its_previous_targets() {
+        const A: Answer = (0, &[(1, 1, "a")]);
+        const B: Answer = (0, &[(1, 1, "b")]);
+        const GONE: Answer = (NXDOMAIN, &[]);
+        let folder = tempfile::tempdir().unwrap();
+        let answers = &[A, GONE, A, B, A, (REFUSED, &[]), GONE, GONE];
+        let mut source = source(folder.path(), &["one.", "two."], answers);
+        for (hosts, skipped) in [("a", "two."), ("ab", ""), ("ab", "two.")] {
+            let listing = source.hosts().unwrap();
+            assert_eq!(shown(&listing), [hosts]);
+            assert_eq!(String::from_iter(listing.skipped.into_iter().map(|it| it.place)), skipped);
+        }
+        assert!(source.hosts().is_err());
     }
 
     #[test]
     fn a_refusal_names_server_and_name() {
-        let server = refusing_server();
         let folder = tempfile::tempdir().unwrap();
-        let resolv_conf = folder.path().join("resolv.conf");
-        std::fs::write(&resolv_conf, "search example\nnameserver 127.0.0.1\n").unwrap();
-        let names = vec!["_logdrive._tcp.example.".to_owned()];
-        let mut source = SrvSource { names, resolv_conf, port: server.port() };
+        let mut source = source(folder.path(), &["_logdrive._tcp.example."], &[(REFUSED, &[])]);
+        let server = format!("127.0.0.1:{}", source.port);
         let message = source.hosts().unwrap_err().to_string();
         assert!(message.starts_with(&format!("_logdrive._tcp.example.: {server}: ")), "{message}");
     }

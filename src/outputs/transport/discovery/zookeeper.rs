@@ -12,7 +12,9 @@ use std::time::Duration;
 use tokio::runtime::{Builder, Runtime};
 use zookeeper_client::{Client, Error};
 
-use crate::outputs::transport::discovery::{DiscoveryError, HOSTS_MAX, HostSource, Hosts, checked};
+use crate::outputs::transport::discovery::{
+    DiscoveryError, HOSTS_MAX, HostSource, Hosts, Listing, Skipped,
+};
 use crate::outputs::transport::host::{authority, parse_host};
 use crate::primitives::own_thread;
 
@@ -63,7 +65,7 @@ impl ZooKeeperSource {
         }
     }
 
-    fn children(&self, client: &Client) -> Result<Hosts, DiscoveryError> {
+    fn children(&self, client: &Client) -> Result<Listing, DiscoveryError> {
         let names = self.query(client.list_children(&self.path))?;
         if names.len() > HOSTS_MAX {
             let place = self.path.clone();
@@ -71,27 +73,33 @@ impl ZooKeeperSource {
         }
 
         let mut hosts = Hosts::new();
+        let mut skipped = Vec::new();
         for name in names {
             let path = format!("{}/{name}", self.path);
             let data = match self.query(async { Ok(client.get_data(&path).await) })? {
                 Ok((data, _status)) => data,
                 // The node was removed after it was listed.
                 Err(Error::NoNode) => continue,
+                Err(error @ Error::NoAuth) => {
+                    skipped.push(Skipped::new(path, error));
+                    continue;
+                }
                 Err(error) => return Err(self.refused(error)),
             };
 
             let data = String::from_utf8_lossy(&data);
             let place = if data.trim().is_empty() { name.as_str() } else { data.trim() };
-            let host = parse_host(place, self.port)
-                .map_err(|error| DiscoveryError::Malformed { place: path, error })?;
-            hosts.push(host);
+            match parse_host(place, self.port) {
+                Ok(host) => hosts.push(host),
+                Err(error) => skipped.push(Skipped::new(path, error)),
+            }
         }
-        Ok(hosts)
+        Listing::new(&self.path, vec![hosts], skipped)
     }
 }
 
 impl HostSource for ZooKeeperSource {
-    fn hosts(&mut self) -> Result<Hosts, DiscoveryError> {
+    fn hosts(&mut self) -> Result<Listing, DiscoveryError> {
         let client = match self.client.take() {
             Some(client) => client,
             None => self.query(async {
@@ -103,8 +111,8 @@ impl HostSource for ZooKeeperSource {
         };
 
         // After an error the client is dropped, because its session may have expired.
-        let hosts = self.children(&client)?;
+        let listing = self.children(&client)?;
         self.client = Some(client);
-        checked(&self.path, hosts)
+        Ok(listing)
     }
 }

@@ -10,69 +10,75 @@ use crate::config::{Discovery, Settings};
 use crate::outputs::transport::discovery::SrvSource;
 #[cfg(feature = "zookeeper")]
 use crate::outputs::transport::discovery::ZooKeeperSource;
-use crate::outputs::transport::discovery::{FileSource, HostSource};
+use crate::outputs::transport::discovery::{FileSource, HostSource, Skipped};
 use crate::outputs::transport::{Waker, discovery};
 use crate::pipeline::sender::connections::load_balancer;
 use crate::primitives::ids::EndpointId;
+use crate::primitives::sort;
 
 /// The primary and standby hosts.
-#[derive(Default)]
 pub(crate) struct Hosts {
     /// The discovery thread. `None` if the URL lists the hosts itself, or if the thread could not
     /// start.
     discovery: Option<discovery::Discovery>,
-    /// The primary hosts: those that the URL or service discovery lists, as opposed to the fallback
-    /// hosts in the `standby` option. A host's index is its ID, and `None` marks an unused ID.
-    known: Vec<Option<(String, u16)>>,
     starts_failed: u64,
-    /// The standby hosts, in priority order.
-    standby: Vec<load_balancer::Endpoint>,
-    /// How many of the fallback hosts in `standby` are in use, counted from the first. It is zero
-    /// unless all other hosts are failing.
+    /// The hosts of each priority. The first group has the primary hosts, and is empty until
+    /// discovery has found some. The others are standbys: the later priorities from discovery, and
+    /// then each host of the `standby` option.
+    groups: Vec<Vec<load_balancer::Endpoint>>,
+    /// How many groups of standbys are in use, counted from the first. It is zero unless all
+    /// primary hosts are failing.
     promoted: usize,
+    skipped: Vec<Skipped>,
 }
 
 impl Hosts {
     /// Creates the host list from the URL. If the URL names a discovery service instead of the
     /// servers, the list is empty until the first discovery result.
     pub(crate) fn new(settings: &Settings) -> Self {
-        let are_receivers =
-            matches!(settings.transport.discovery, Discovery::Hosts | Discovery::File);
-        let known = settings.target.hosts.iter().filter(|_| are_receivers);
-        let known = known.cloned().map(Some).collect();
-
-        let standby = (FIRST_STANDBY..).zip(settings.standby());
-        let standby = standby.map(|(index, (host, port))| load_balancer::Endpoint {
+        let endpoint = |(index, (host, port)): (usize, (String, u16))| load_balancer::Endpoint {
             id: host_endpoint(index),
             host,
             port,
-        });
+        };
 
-        Self { known, standby: standby.collect(), ..Self::default() }
+        let are_receivers =
+            matches!(settings.transport.discovery, Discovery::Hosts | Discovery::File);
+        let primaries = settings.target.hosts.iter().filter(|_| are_receivers).cloned();
+        let mut groups = vec![primaries.enumerate().map(endpoint).collect()];
+
+        let standby = (FIRST_STANDBY..).zip(settings.standby());
+        groups.extend(standby.map(|host| vec![endpoint(host)]));
+
+        Self { discovery: None, starts_failed: 0, groups, promoted: 0, skipped: Vec::new() }
     }
 
     /// Switches to standby hosts while all primary hosts are failing, and back when one recovers.
-    /// Standbys are added in priority order until one is healthy. Returns true if the set of hosts
-    /// in use has changed.
+    /// Groups of standbys are added in priority order until one has a healthy host. Returns true if
+    /// the set of hosts in use has changed.
     ///
     /// Failing hosts stay in the load balancer, which tests each with one batch. A primary
     /// therefore counts as recovered only when it acknowledges a batch, not when it merely accepts
     /// a connection.
     pub(crate) fn fail_over(&mut self, balancer: &load_balancer::LoadBalancer) -> bool {
-        if self.standby.is_empty() {
+        if !self.has_standby() {
             return false;
         }
 
-        let mut primaries = (0..self.known.len()).filter(|index| self.known[*index].is_some());
-        let is_discovering = self.known.is_empty() && self.failures() == 0;
-        let is_needed =
-            !is_discovering && primaries.all(|it| balancer.is_failing(host_endpoint(it)));
-        let failing = self.standby.iter().take_while(|host| balancer.is_failing(host.id)).count();
-        let promoted = if is_needed { self.standby.len().min(failing + 1) } else { 0 };
+        let is_discovering = self.groups[0].is_empty() && !self.has_failed();
+        let is_failing = |group: &&Vec<load_balancer::Endpoint>| {
+            group.iter().all(|host| balancer.is_failing(host.id))
+        };
+        let failing = self.groups.iter().take_while(is_failing).count();
+        let promoted = if is_discovering { 0 } else { failing.min(self.groups.len() - 1) };
 
         let has_changed = promoted != self.promoted;
         self.promoted = promoted;
         has_changed
+    }
+
+    pub(crate) fn has_standby(&self) -> bool {
+        self.groups.len() > 1
     }
 
     /// Whether a standby host is in use.
@@ -80,8 +86,9 @@ impl Hosts {
         self.promoted > 0
     }
 
-    pub(crate) fn standby(&self, id: EndpointId) -> Option<&load_balancer::Endpoint> {
-        self.standby.iter().find(|host| host.id == id)
+    /// Returns all hosts in priority order, including the standbys that are not in use.
+    pub(crate) fn all(&self) -> impl Iterator<Item = &load_balancer::Endpoint> {
+        self.groups.iter().flatten()
     }
 
     /// Starts the discovery thread if one is configured and not running. A failure is counted, and
@@ -106,32 +113,47 @@ impl Hosts {
         let found = self.discovery.as_ref().and_then(discovery::Discovery::take);
         let Some(found) = found else { return false };
 
-        for known in &mut self.known {
-            known.take_if(|host| !found.contains(host));
-        }
-        for host in found {
-            if self.known.iter().flatten().any(|known| *known == host) {
-                continue;
-            }
-            match self.known.iter_mut().find(|known| known.is_none()) {
-                Some(free) => *free = Some(host),
-                None => self.known.push(Some(host)),
-            }
-        }
+        self.replace_listed(found.groups);
+        self.skipped = found.skipped;
         true
     }
 
-    /// Returns the endpoints to connect to: the hosts from the URL or from service discovery, and
-    /// any fallback hosts (the `standby` option) that currently replace them.
+    /// Replaces all hosts but those of the `standby` option. `listed` has at least one group.
+    fn replace_listed(&mut self, listed: Vec<discovery::Hosts>) {
+        let is_of_option = |host: &load_balancer::Endpoint| host.id >= host_endpoint(FIRST_STANDBY);
+        let (standby, mut kept): (Vec<_>, Vec<_>) = self.all().cloned().partition(is_of_option);
+        kept.retain(|known| listed.iter().flatten().any(|host| is_same(known, host)));
+
+        let is_free = |id: &EndpointId| kept.iter().all(|known| known.id != *id);
+        let mut free_ids = (0..).map(host_endpoint).filter(is_free);
+
+        self.groups.clear();
+        for hosts in listed {
+            let mut group = Vec::new();
+            for host in hosts {
+                let known = kept.iter().find(|known| is_same(known, &host));
+                let id = known.map(|known| known.id).or_else(|| free_ids.next());
+                let (host, port) = host;
+                group.extend(id.map(|id| load_balancer::Endpoint { id, host, port }));
+            }
+            sort::by_key(&mut group, |host| host.id);
+            self.groups.push(group);
+        }
+
+        self.groups.extend(standby.into_iter().map(|host| vec![host]));
+        self.promoted = self.promoted.min(self.groups.len() - 1);
+    }
+
+    /// Returns the endpoints to connect to: the primary hosts, and any standbys that currently
+    /// replace them.
     pub(crate) fn endpoints(&self) -> Vec<load_balancer::Endpoint> {
-        let numbered = self.known.iter().enumerate();
-        let hosts = numbered.filter_map(|(index, host)| Some((index, host.as_ref()?)));
-        let endpoint = |(index, (host, port)): (usize, &(String, u16))| load_balancer::Endpoint {
-            id: host_endpoint(index),
-            host: host.clone(),
-            port: *port,
-        };
-        hosts.map(endpoint).chain(self.standby[..self.promoted].iter().cloned()).collect()
+        self.groups[..=self.promoted].concat()
+    }
+
+    /// Returns the unusable entries of the list that is in use.
+    #[cfg_attr(not(feature = "receiver"), expect(dead_code, reason = "only readers need them"))]
+    pub(crate) fn skipped(&self) -> &[Skipped] {
+        &self.skipped
     }
 
     /// Replaces the entries of `endpoints` that came from the URL or from service discovery with
@@ -141,7 +163,12 @@ impl Hosts {
         endpoints.extend(self.endpoints());
     }
 
-    /// Returns the number of failed discovery attempts.
+    /// Returns whether the latest discovery attempt has given no list.
+    pub(crate) fn has_failed(&self) -> bool {
+        self.discovery.as_ref().map_or(self.starts_failed > 0, discovery::Discovery::has_failed)
+    }
+
+    /// Returns the number of discovery attempts that failed or skipped entries.
     pub(crate) fn failures(&self) -> u64 {
         let failures = self.discovery.as_ref().map_or(0, discovery::Discovery::failures);
         self.starts_failed + failures
@@ -181,6 +208,10 @@ pub(crate) fn is_host(endpoint: EndpointId) -> bool {
     endpoint.0 & HOST != 0
 }
 
+fn is_same(endpoint: &load_balancer::Endpoint, (host, port): &(String, u16)) -> bool {
+    endpoint.host == *host && endpoint.port == *port
+}
+
 /// Returns the configured discovery source, or `None` if the URL lists the servers itself.
 fn source(settings: &Settings) -> io::Result<Option<Box<dyn HostSource>>> {
     let transport = &settings.transport;
@@ -211,13 +242,57 @@ mod tests {
     use crate::primitives::ids::Moment;
     use std::time::Duration;
 
+    fn hosts_of(url: &str) -> Hosts {
+        Hosts::new(&Config::from_url(url).unwrap().settings().unwrap())
+    }
+
+    fn groups(names: &[&str]) -> Vec<discovery::Hosts> {
+        let group = |names: &&str| names.chars().map(|name| (name.to_string(), 1)).collect();
+        names.iter().map(group).collect()
+    }
+
+    /// Returns the names in use once every lookup of the `failing` ones has failed.
+    fn in_use(hosts: &mut Hosts, failing: &str) -> String {
+        let mut balancer = LoadBalancer::new(Moment(0), load_balancer::Options::default(), 1);
+        loop {
+            let endpoints = hosts.endpoints();
+            balancer.set_endpoints(Moment(0), &endpoints).unwrap();
+            for endpoint in endpoints.iter().filter(|it| failing.contains(&it.host)) {
+                balancer.handle_resolved(Moment(0), endpoint, &[]);
+            }
+            if !hosts.fail_over(&balancer) {
+                return endpoints.into_iter().map(|it| it.host).collect();
+            }
+        }
+    }
+
+    #[test]
+    fn later_priorities_are_used_in_turn_before_the_standby_option() {
+        let mut hosts = hosts_of("receivers://a:1/t?standby=s");
+        hosts.replace_listed(groups(&["ab", "cd", "e"]));
+        for (failing, expected) in
+            [("a", "ab"), ("abc", "abcd"), ("abcd", "abcde"), ("abcdes", "abcdes"), ("bcdes", "ab")]
+        {
+            assert_eq!(in_use(&mut hosts, failing), expected, "{failing}");
+        }
+    }
+
+    #[test]
+    fn a_standby_that_becomes_the_only_host_keeps_its_id() {
+        let mut hosts = hosts_of("receivers://a:1/t");
+        hosts.replace_listed(groups(&["a", "b"]));
+        assert_eq!(in_use(&mut hosts, "a"), "ab");
+        let standby = hosts.endpoints().remove(1);
+
+        hosts.replace_listed(groups(&["b"]));
+        assert_eq!(hosts.endpoints(), [standby]);
+        assert!(!hosts.is_on_standby());
+    }
+
     /// The cluster has named a broker, and neither it nor the former hosts answer: a new list.
     #[test]
     fn hosts_with_reused_ids_replace_the_old_hosts_and_brokers_stay() {
-        let listing = |names: &[&str]| {
-            let known = names.iter().map(|name| Some(((*name).to_owned(), 9092)));
-            Hosts { known: known.collect(), ..Hosts::default() }
-        };
+        let listing = |names: &[&str]| hosts_of(&format!("kafka://{}/t", names.join(",")));
         let broker =
             load_balancer::Endpoint { id: EndpointId(7), host: "broker".to_owned(), port: 9092 };
         let mut endpoints = vec![broker];

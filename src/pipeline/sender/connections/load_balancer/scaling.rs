@@ -28,11 +28,23 @@ pub(super) struct Scaling {
     /// overloaded.
     scales_out_at: Moment,
     spare_lanes: usize,
+    /// It overrides lower values of the options.
+    lanes_min: usize,
 }
 
 impl Scaling {
     pub(super) fn new(now: Moment) -> Self {
-        Self { extra_lanes: 0, extra_needed_at: now, scales_out_at: now, spare_lanes: 0 }
+        Self {
+            extra_lanes: 0,
+            extra_needed_at: now,
+            scales_out_at: now,
+            spare_lanes: 0,
+            lanes_min: 1,
+        }
+    }
+
+    pub(super) fn set_lanes_min(&mut self, lanes: usize) {
+        self.lanes_min = lanes;
     }
 
     /// Returns how many lanes there should be while the endpoints resolve to `addresses` servers.
@@ -44,7 +56,7 @@ impl Scaling {
             }
             fixed => fixed,
         };
-        lanes + self.spare_lanes
+        lanes.max(self.lanes_min) + self.spare_lanes
     }
 
     /// Notes that the load is high, which keeps the extra lanes for another [`SCALE_IN_AFTER`].

@@ -748,8 +748,7 @@ impl BalancedRouter {
         }
 
         // A standby also replaces a server that refuses every topic.
-        let fails_over =
-            || cx.settings.transport.standby.is_some() && !self.breakers.is_in_use(cx.now, server);
+        let fails_over = || cx.pool.hosts.has_standby() && !self.breakers.is_in_use(cx.now, server);
         summary.is_failing |= is_paused && (is_of_server || fails_over());
         summary.is_refused |= blames_lane;
         self.read_summary = Some(summary);

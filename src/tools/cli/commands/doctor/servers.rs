@@ -84,7 +84,7 @@ impl Check<'_> {
         while clock.moment() < deadline && watch.failures() == 0 {
             watch.poll(clock.moment());
             is_listed |= hosts.update();
-            if watch.keyring().is_some() && (is_listed || hosts.failures() > 0) {
+            if watch.keyring().is_some() && (is_listed || hosts.has_failed()) {
                 break;
             }
             poller.wait(Some(POLL_INTERVAL), drop)?;
@@ -103,8 +103,10 @@ impl Check<'_> {
             let report = if primaries.is_empty() { Findings::bad } else { Findings::note };
             report(findings, format!("discovery failed: {cause}"));
         }
-        let primaries = primaries.into_iter().map(|endpoint| (endpoint.host, endpoint.port));
-        Ok((keyring, primaries.chain(self.settings.standby()).collect()))
+        for entry in hosts.skipped() {
+            findings.bad(format!("discovery skips {entry}"));
+        }
+        Ok((keyring, hosts.all().map(|it| (it.host.clone(), it.port)).collect()))
     }
 
     fn server(&self, keyring: &Keyring, (host, port): &Server) -> (Findings, Vec<Server>) {
