@@ -6,7 +6,7 @@
 use crate::config::error::{excerpt, nearest};
 use crate::config::settings::Settings;
 use crate::config::table::OPTIONS;
-use crate::config::{Config, URL, additional, parameters, url};
+use crate::config::{Config, Discovery, URL, additional, parameters, url};
 use crate::outputs::local::LocalTarget;
 use crate::record::directives::LEVEL_WORDS;
 
@@ -21,6 +21,9 @@ pub(super) fn find(config: &Config) -> Vec<String> {
     let mut warnings = Vec::new();
     if let Some(origin) = &config.origin {
         warnings.extend(misplaced_options(origin.text()));
+        if config.groups.transport.discovery == Discovery::ZooKeeper {
+            warnings.extend(member_without_port(origin.text()));
+        }
         if let Ok(url) = url::parse(origin.text()) {
             warnings.extend(parameters::warnings(&url.request.query));
         }
@@ -97,6 +100,20 @@ fn misplaced_options(url: &str) -> Option<String> {
         "the option `{option}` follows the URL of the destination `{destination}`, but belongs to \
          the main URL; write `destination.{destination}.{option}` to set it for that destination, \
          or put it before `destination.{destination}`"
+    ))
+}
+
+/// Finds a member of a ZooKeeper ensemble that gets the default port of the URL's scheme.
+fn member_without_port(url: &str) -> Option<String> {
+    let port = url::parse(url).ok()?.target.port();
+    let (_, rest) = url.split_once("://")?;
+    let mut members = rest.split(['/', '?']).next()?.split(',').map(str::trim);
+
+    let lacks_port = |member: &&str| member.ends_with(']') || !member.contains(':');
+    let member = excerpt(members.find(lacks_port)?);
+    Some(format!(
+        "the ZooKeeper host `{member}` has no port, and so gets {port}; write its port, as in \
+         {member}:2181"
     ))
 }
 
@@ -201,6 +218,15 @@ mod tests {
         ] {
             assert_eq!(warnings(url), "", "{url}");
         }
+    }
+
+    #[cfg(feature = "zookeeper")]
+    #[test]
+    fn a_zookeeper_host_without_a_port_causes_a_warning() {
+        let of = |hosts: &str| warnings(&format!("receivers://{hosts}/t?discovery=zookeeper"));
+        assert!(of("a:2181,b").ends_with("gets 9092; write its port, as in b:2181"));
+        assert!(of("[::1]").ends_with("[::1]:2181"));
+        assert_eq!(of("a:9092,[::1]:2181"), "");
     }
 
     #[test]

@@ -337,7 +337,80 @@ fn timed_nodes_of_zookeeper_are_followed() {
 mod zookeeper {
     use super::*;
     use std::io::{BufRead, BufReader, Write};
+    use std::net::{Ipv4Addr, TcpListener};
     use std::process::{Child, ChildStdout, Command, Stdio};
+
+    const MEMBER: &str = "127.0.0.1:2181";
+
+    #[test]
+    fn a_missing_node_needs_no_new_session_and_unusable_children_are_skipped() {
+        let fleet = Fleet::start();
+        let mut server = Server::start(&fleet.namespace, &fleet.env.file("zookeeper"));
+        fleet.namespace.count_connects(Ipv4Addr::LOCALHOST);
+        let mut producer = fleet.producer(MEMBER, "&discovery=zookeeper");
+        wait::until("five fetches fail", || producer.report().value("discovery_failures") >= 5);
+        assert_eq!(fleet.namespace.connects(Ipv4Addr::LOCALHOST), 1);
+
+        let url = fleet.env.url(&[MEMBER], "discovery=zookeeper");
+        let (_, printed) = fleet.logdrive(&["cat", &url]);
+        assert!(printed.contains("/logdrive/receivers: the node does not exist"), "{printed}");
+
+        server.execute(r#"set /logdrive/receivers/json {"port":9092}"#);
+        server.execute("set /logdrive/receivers/hidden");
+        server.execute("hide /logdrive/receivers/hidden");
+        server.execute(&format!("set /logdrive/receivers/{}", host_port(0)));
+        fleet.wait_until_only(&mut producer, &[0]);
+        let (code, printed) = fleet.logdrive(&["cat", &url]);
+        for entry in ["hidden (not authorized", "json (`"] {
+            let expected = format!("cannot read /logdrive/receivers/{entry}");
+            assert!(code != Some(0) && printed.contains(&expected), "{printed}");
+        }
+        fleet.end(producer);
+    }
+
+    #[test]
+    fn a_frozen_member_is_left_for_the_next_one() {
+        let fleet = Fleet::start();
+        let mut server = Server::start(&fleet.namespace, &fleet.env.file("zookeeper"));
+        server.execute(&format!("set /logdrive/receivers/{}", host_port(0)));
+        // Like a frozen member, it accepts connections and never responds.
+        process::signal(fleet.receivers[1].id(), "STOP");
+
+        // A reader fails if its first fetch does. Each begins with a random member.
+        let url = fleet.env.url(&[&host_port(1), MEMBER], "discovery=zookeeper");
+        std::thread::scope(|scope| {
+            for _ in 0..10 {
+                scope.spawn(|| {
+                    let (code, printed) = fleet.logdrive(&["verify", "--since", "1h", &url]);
+                    assert!(code != Some(2) && !printed.contains("discovery"), "{printed}");
+                });
+            }
+        });
+    }
+
+    #[test]
+    fn the_error_names_a_missing_port() {
+        let fleet = Fleet::without_receivers();
+        let url = fleet.env.url(&["127.0.0.1"], "discovery=zookeeper");
+        let (_, printed) = fleet.logdrive(&["doctor", "--within", "60s", &url]);
+        assert!(printed.contains("8s; a host without a port gets 9092"), "{printed}");
+    }
+
+    #[test]
+    fn the_error_names_a_fork() {
+        let env = TestEnv::new();
+        let member = TcpListener::bind("127.0.0.1:0").unwrap();
+        let client = env.client(&[member.local_addr().unwrap()], "discovery=zookeeper");
+        client.info("parent");
+        let _connection = member.accept().unwrap();
+
+        process::wait_for(process::fork(|| {
+            client.info("child");
+            let failure = || client.stats().sender.discovery_failure;
+            wait::until("discovery fails", || !failure().is_empty());
+            failure().contains("was forked after its parent had used ZooKeeper")
+        }));
+    }
 
     /// Runs tests/peers/zookeeper.py, which exits when its standard input closes.
     pub struct Server {

@@ -5,6 +5,7 @@ brings them). Says `ready` when it serves, then answers every line with `ok`:
 
     set PATH DATA     a node, with those above it
     delete PATH
+    hide PATH         an ACL that lets nobody read the node
     kill              SIGKILL of the server
     start             the server again, with what it had stored
 
@@ -15,6 +16,7 @@ import subprocess
 import sys
 
 from kazoo.client import KazooClient
+from kazoo.security import make_acl
 
 PORT = 2181
 libs, data = sys.argv[1:3]
@@ -41,6 +43,8 @@ try:
             client.set(words[0], " ".join(words[1:]).encode())
         elif command == "delete":
             client.delete(words[0])
+        elif command == "hide":
+            client.set_acls(words[0], [make_acl("world", "anyone", admin=True)])
         elif command == "kill":
             client.stop()
             server.kill()

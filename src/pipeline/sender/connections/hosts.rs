@@ -3,8 +3,6 @@
 //! A host keeps its ID for as long as it is listed, so a changed list does not disturb the
 //! connections to unchanged hosts.
 
-use std::io;
-
 use crate::config::{Discovery, Settings};
 #[cfg(feature = "srv")]
 use crate::outputs::transport::discovery::SrvSource;
@@ -99,10 +97,8 @@ impl Hosts {
         }
 
         let interval = settings.transport.discovery_interval;
-        let started = source(settings).and_then(|source| {
-            source.map(|source| discovery::Discovery::start(source, interval, waker)).transpose()
-        });
-        match started {
+        let start = |source| discovery::Discovery::start(source, interval, waker);
+        match source(settings).map(start).transpose() {
             Ok(discovery) => self.discovery = discovery,
             Err(_no_thread) => self.starts_failed += 1,
         }
@@ -213,10 +209,10 @@ fn is_same(endpoint: &load_balancer::Endpoint, (host, port): &(String, u16)) -> 
 }
 
 /// Returns the configured discovery source, or `None` if the URL lists the servers itself.
-fn source(settings: &Settings) -> io::Result<Option<Box<dyn HostSource>>> {
+fn source(settings: &Settings) -> Option<Box<dyn HostSource>> {
     let transport = &settings.transport;
     let port = settings.target.port();
-    Ok(match (transport.discovery, &transport.discovery_file) {
+    match (transport.discovery, &transport.discovery_file) {
         (Discovery::File, Some(path)) => Some(Box::new(FileSource::new(path.clone(), port))),
         #[cfg(feature = "srv")]
         (Discovery::Srv, _) => {
@@ -226,11 +222,11 @@ fn source(settings: &Settings) -> io::Result<Option<Box<dyn HostSource>>> {
         #[cfg(feature = "zookeeper")]
         (Discovery::ZooKeeper, _) => {
             let path = transport.discovery_path.clone();
-            Some(Box::new(ZooKeeperSource::new(&settings.target.hosts, path, port)?))
+            Some(Box::new(ZooKeeperSource::new(settings.target.hosts.clone(), path, port)))
         }
         // The URL lists the servers. Validation has rejected the other cases.
         _ => None,
-    })
+    }
 }
 
 #[cfg(test)]
