@@ -369,6 +369,29 @@ mod zookeeper {
     }
 
     #[test]
+    fn a_receiver_registers_once_zookeeper_is_up_and_stays_listed_when_it_is_gone() {
+        let fleet = Fleet::without_receivers();
+        let flags = ["--register", "127.0.0.1:2181/shop/logs"];
+        let first = fleet.receiver(0, &flags);
+        let mut server = Server::start(&fleet.namespace, &fleet.env.file("zookeeper"));
+        let url = fleet.env.url(&[MEMBER], "discovery=zookeeper&discovery.path=/shop/logs");
+        let is_checked = |number| fleet.logdrive(&["doctor", &url]).1.contains(&host_port(number));
+        wait::until("the first receiver is listed", || is_checked(0));
+        fleet.ship(&url, "registered");
+        assert_eq!(fleet.stored(0), "registered");
+
+        let _second = fleet.receiver(1, &flags);
+        wait::until("the second receiver is listed", || is_checked(1));
+        let (_, log) = first.terminate();
+        assert!(log.contains("registered /shop/logs/127.0.1.1:9092 in ZooKeeper"), "{log}");
+
+        // An ephemeral node would last until its session expires.
+        server.execute(&format!("persistent /shop/logs/{}", host_port(0)));
+        let (_, printed) = fleet.logdrive(&["verify", "--since", "1h", &url]);
+        assert!(printed.contains(&format!("cannot read {}", host_port(0))), "{printed}");
+    }
+
+    #[test]
     fn a_frozen_member_is_left_for_the_next_one() {
         let fleet = Fleet::start();
         let mut server = Server::start(&fleet.namespace, &fleet.env.file("zookeeper"));

@@ -6,6 +6,7 @@ brings them). Says `ready` when it serves, then answers every line with `ok`:
     set PATH DATA     a node, with those above it
     delete PATH
     hide PATH         an ACL that lets nobody read the node
+    persistent PATH   fails unless the node is persistent
     kill              SIGKILL of the server
     start             the server again, with what it had stored
 
@@ -45,6 +46,8 @@ try:
             client.delete(words[0])
         elif command == "hide":
             client.set_acls(words[0], [make_acl("world", "anyone", admin=True)])
+        elif command == "persistent":
+            assert client.exists(words[0]).ephemeralOwner == 0
         elif command == "kill":
             client.stop()
             server.kill()

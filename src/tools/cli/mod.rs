@@ -31,6 +31,7 @@ mod prometheus;
 mod published;
 mod record_json;
 mod record_origin;
+mod registration;
 mod retention;
 mod sites;
 mod stored;

@@ -28,6 +28,8 @@ pub(crate) use listing::{Listing, Skipped};
 pub(crate) use srv::SrvSource;
 #[cfg(feature = "zookeeper")]
 pub(crate) use zookeeper::ZooKeeperSource;
+#[cfg(all(feature = "zookeeper", feature = "cli"))]
+pub(crate) use zookeeper::create_node;
 
 /// The maximum number of hosts in a server list, which is the load balancer's limit on endpoints.
 pub(crate) const HOSTS_MAX: usize = 1024;

@@ -20,6 +20,7 @@ use clap::ValueEnum;
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
 use signal_hook::iterator::Signals;
 
+use crate::tools::cli::registration::Registry;
 use crate::tools::cli::retention::RetentionLog;
 use crate::tools::cli::{Outcome, metrics, prometheus, retention};
 use crate::tools::{service, stdio};
@@ -55,6 +56,11 @@ pub(crate) struct Arguments {
     /// HOST:PORT advertised to clients [default: the address they connected to].
     #[arg(long, value_name = "ADDRESS", value_parser = parse_advertise)]
     advertise: Option<(String, u16)>,
+    /// List this receiver in ZooKeeper for clients with discovery=zookeeper, as --advertise or else
+    /// --listen. The node stays when the receiver stops. PATH is the clients' discovery.path
+    /// [default: /logdrive/receivers].
+    #[arg(long, value_name = "HOST:PORT,...[/PATH]", value_parser = Registry::parse)]
+    register: Option<Registry>,
     /// Data directory, created if missing. Each receiver needs its own.
     #[arg(long)]
     dir: PathBuf,
@@ -153,6 +159,10 @@ enum Validate {
 }
 
 pub(crate) fn run(arguments: Arguments) -> Result<Outcome, Box<dyn Error>> {
+    if let Some(registry) = &arguments.register {
+        registry.check(arguments.listen, arguments.advertise.as_ref())?;
+    }
+
     let forward = arguments.forward.map(|url| forward(&url, &arguments.dir)).transpose()?;
     let (reports, warnings) = mpsc::sync_channel(REPORTS_MAX);
     let acknowledge = match arguments.forward_ack {
@@ -177,7 +187,7 @@ pub(crate) fn run(arguments: Arguments) -> Result<Outcome, Box<dyn Error>> {
             .connections_per_address_max
             .unwrap_or(defaults.connections_per_address_max),
         topics_max: arguments.topics_max,
-        advertise: arguments.advertise,
+        advertise: arguments.advertise.clone(),
         sync: arguments.sync,
         segment_bytes: arguments.segment_bytes,
         segment_age: arguments.segment_age,
@@ -208,6 +218,9 @@ pub(crate) fn run(arguments: Arguments) -> Result<Outcome, Box<dyn Error>> {
     let print = move || log(&warnings, &observer, retention);
     let printer = std::thread::Builder::new().name("reports".to_owned()).spawn(print)?;
     announce(receiver.local_addr())?;
+    if let Some(registry) = arguments.register {
+        registry.start(receiver.local_addr(), arguments.advertise.as_ref())?;
+    }
     service::notify_ready();
     let stats = receiver.wait()?;
 

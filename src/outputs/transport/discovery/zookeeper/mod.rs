@@ -87,6 +87,13 @@ impl HostSource for ZooKeeperSource {
     }
 }
 
+/// Creates a persistent node and its ancestors, unless it exists.
+#[cfg(feature = "cli")]
+pub(crate) fn create_node(members: &[(String, u16)], path: &str) -> Result<(), String> {
+    let created = Session::connect(members).and_then(|session| session.create(path));
+    created.map_err(|error| error.to_string())
+}
+
 fn read_children(session: &Session, path: &str) -> Result<Children, SessionError> {
     let mut names = session.children(path)?;
     // ZooKeeper's order can vary, which would count as a change.

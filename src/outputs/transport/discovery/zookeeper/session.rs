@@ -93,6 +93,19 @@ impl Session {
         let (data, _status) = wait(&self.runtime, self.client.get_data(path))?;
         Ok(data)
     }
+
+    /// Creates a persistent node and its ancestors, unless it exists.
+    #[cfg(feature = "cli")]
+    pub(super) fn create(&self, path: &str) -> Result<(), SessionError> {
+        use zookeeper_client::{Acls, CreateMode};
+
+        // Creating a node needs the permission even if it exists.
+        if wait(&self.runtime, self.client.check_stat(path))?.is_some() {
+            return Ok(());
+        }
+        let options = CreateMode::Persistent.with_acls(Acls::anyone_all());
+        wait(&self.runtime, self.client.mkdir(path, &options))
+    }
 }
 
 fn wait<T>(
