@@ -50,7 +50,7 @@ demo-control: ## find a noisy statement, limit it and change levels in a running
 	@examples/demo/control.sh "$(RELEASE_DIR)"
 
 install: ## build the command and install it, stripped, with the manual (PREFIX=/usr/local)
-	$(CARGO) build --locked --release --features cli --bin logdrive
+	$(CARGO) build --locked --release --features cli,zookeeper --bin logdrive
 	packaging/install-stripped.sh "$(RELEASE_DIR)/logdrive" "$(DESTDIR)$(PREFIX)/bin/logdrive"
 	packaging/install-manual.sh "$(DESTDIR)$(PREFIX)/share/doc/logdrive"
 
