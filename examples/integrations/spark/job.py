@@ -12,6 +12,9 @@ valid for one set of receivers.
 `--to` takes what Spark takes: a folder, or hdfs://namenode/logs. Started again, the job goes on
 where it was. With --once it ends when it has read what is there, and prints the rows per minute.
 
+Each --interval writes a file for each Kafka partition that has new records. On HDFS, a longer one
+makes fewer and larger files.
+
 The job copies what the topic has. `logdrive verify` says whether that is all that was logged.
 """
 
@@ -39,6 +42,8 @@ ATTRIBUTES_OF_COLUMN = {
 }
 # A JSON format can nest these attributes, as Spring Boot does in {"log": {"logger": "orders"}}.
 NESTING_MEMBERS = ["exception", "error", "log", "service", "host", "trace", "span"]
+# The only member of the object that `members` appends to a text.
+END = "logdrive.end"
 
 
 def header(name: str) -> Column:
@@ -98,8 +103,12 @@ def entry(key: Column, value: Column) -> Column:
 
 def members(text: Column) -> Column:
     """The members of a JSON object as a map, in which nested values stay JSON; empty for other text."""
-    parsed = f.when(text.startswith("{"), f.from_json(text, "map<string,string>"))
-    return f.coalesce(parsed, f.create_map())
+    # Spark ignores what follows a JSON value. Only after a whole one does it find the next element.
+    elements = f.concat(f.lit("["), text, f.lit(f',{{"{END}":""}}]'))
+    strict = {"allowSingleQuotes": "false", "allowNonNumericNumbers": "false"}
+    parsed = f.when(text.startswith("{"), f.from_json(elements, "array<map<string,string>>", strict))
+    is_whole = f.get(parsed, f.lit(1))[END].isNotNull()
+    return f.coalesce(f.when(is_whole, f.get(parsed, f.lit(0))), f.create_map())
 
 
 def header_entries() -> Column:
@@ -115,6 +124,13 @@ def header_entries() -> Column:
 def message_name(document: Column) -> Column:
     """The member that has the message, which `format=otel` calls the body."""
     return f.when(document["severity_text"].isNotNull(), "body").otherwise("message")
+
+
+def has_severity_attribute(document: Column) -> Column:
+    """Whether the member `severity` is an attribute. `format=json` repeats the record's severity in it."""
+    has_other_name = document["severity_text"].isNotNull() | document["log.level"].isNotNull()
+    is_repeated = document["severity"].eqNullSafe(header("severity").cast("string")) & ~has_other_name
+    return document["severity"].isNotNull() & ~is_repeated
 
 
 def member_entries(document: Column) -> Column:
@@ -155,6 +171,8 @@ def to_rows(stream: DataFrame) -> DataFrame:
     ]
     in_columns = ["severity", "logdrive.id", *(names[0] for names in ATTRIBUTES_OF_COLUMN.values())]
     others = f.map_filter("fields", lambda name, _: ~name.isin(in_columns))
+    with_severity = f.map_concat(others, f.create_map(f.lit("severity"), stream.document["severity"]))
+    others = f.when(has_severity_attribute(stream.document), with_severity).otherwise(others)
     identity = header("logdrive.id")
     return stream.select(
         "timestamp",
@@ -179,7 +197,9 @@ def main() -> None:
     parser.add_argument("--servers", required=True, help="all receivers, or brokers of one cluster: HOST:PORT,...")
     parser.add_argument("--topic", required=True)
     parser.add_argument("--to", required=True, help="where the Parquet files go")
-    parser.add_argument("--once", action="store_true", help="end when all that is there was read")
+    pace = parser.add_mutually_exclusive_group()
+    pace.add_argument("--once", action="store_true", help="end when all that is there was read")
+    pace.add_argument("--interval", default="1 minute", help='how often to write files, such as "15 minutes"')
     arguments = parser.parse_args()
 
     spark = SparkSession.builder.appName("logdrive").getOrCreate()
@@ -191,7 +211,7 @@ def main() -> None:
     rows = to_rows(functools.reduce(DataFrame.union, parts))
     write = rows.writeStream.partitionBy("hour")
     write = write.option("checkpointLocation", f"{arguments.to}/_checkpoint")
-    trigger = {"availableNow": True} if arguments.once else {"processingTime": "1 minute"}
+    trigger = {"availableNow": True} if arguments.once else {"processingTime": arguments.interval}
     write.trigger(**trigger).start(f"{arguments.to}/records").awaitTermination()
 
     # An empty table has no file from which Spark could infer the schema.

@@ -6,6 +6,9 @@ use std::io::{BufRead, BufReader, Write};
 use std::net::SocketAddr;
 use std::process::{Command, Stdio};
 
+use logdrive::Severity;
+use serde_json::{Value, json};
+
 use crate::kafka::peers::consume;
 use crate::support::peers::{python, spark_submit};
 use crate::support::test_env::TestEnv;
@@ -116,6 +119,58 @@ fn spark_reads_every_record_of_several_receivers() {
     let counts = printed.lines().filter_map(|row| row.split_once("|INFO    |"));
     let counts = counts.map(|(_, count)| count.trim_end_matches([' ', '|']).parse::<u32>());
     assert_eq!(counts.sum::<Result<u32, _>>(), Ok(20_000), "{printed}");
+}
+
+#[test]
+fn spark_keeps_whole_messages_and_an_attribute_named_severity() {
+    const TEXTS: [&str; 5] = [
+        r#"{"message":"Forbidden"} returned by billing"#,
+        r#"{"message":"old"} became {"message":"new"}"#,
+        r#"{"message":"a"},{"message":"b"}] ends a list"#,
+        r#"{"message":"cut","user":"#,
+        "{'message': 'hi', 'a': 1}",
+    ];
+    let env = TestEnv::new();
+    let receiver = ReceiverProcess::start(&env.receiver_dir(0), &ALLOWED);
+    let log = |format: &str, message: &str, attributes: &[(&str, &[u8])]| {
+        let client = env.client(&[receiver.address], &format!("format={format}"));
+        client.log_with(Severity::Info, message, attributes).unwrap();
+        client.close(wait::TIMEOUT).unwrap();
+    };
+
+    let mut expected = Vec::new();
+    for text in TEXTS {
+        log("text", text, &[]);
+        expected.push(json!({"message": text}));
+    }
+    log("text", r#"{"message":"whole","severity":"high"} "#, &[]);
+    log("json", "json", &[]);
+    log("ecs", "ecs", &[("severity", b"INFO")]);
+    log("otel", "otel", &[("severity", b"high")]);
+    expected.extend([
+        json!({"message": "whole", "severity": "high"}),
+        json!({"message": "json"}),
+        json!({"message": "ecs", "severity": "INFO"}),
+        json!({"message": "otel", "severity": "high"}),
+    ]);
+
+    let (table, rows) = (env.file("parquet"), env.file("rows"));
+    let mut job = spark_submit("examples/integrations/spark/job.py");
+    job.args(["--topic", "lines", "--once", "--servers", &receiver.address.to_string()]);
+    let output = job.arg("--to").arg(&table).output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+
+    let query = format!(
+        "SELECT message, attributes['severity'] AS severity FROM parquet.`{}/records` \
+         ORDER BY `offset`",
+        table.display()
+    );
+    let mut sql = spark_submit("tests/peers/spark_sql.py");
+    let output = sql.current_dir(env.disk()).arg(query).arg(&rows).output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+    let rows = fs::read_to_string(rows).unwrap();
+    let rows = rows.lines().map(|row| serde_json::from_str::<Value>(row).unwrap());
+    assert_eq!(Vec::from_iter(rows), expected);
 }
 
 #[test]
