@@ -7,6 +7,7 @@ mod support;
 
 mod browser;
 mod elasticsearch;
+mod flume;
 mod kafka;
 mod kubernetes;
 mod producers;

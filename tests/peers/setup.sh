@@ -230,6 +230,10 @@ rolling) maven_copy ch.qos.logback:logback-classic:1.5.18 org.apache.logging.log
 flume) flume org.apache.flume.flume-ng-channels:flume-file-channel ;;
 flume-http) flume org.apache.flume.flume-ng-sinks:flume-http-sink ;;
 flume-tail) flume org.apache.flume.flume-ng-{sources:flume-taildir-source,sinks:flume-ng-kafka-sink} ;;
+flume-kafka)
+    maven_copy org.apache.flume{:flume-ng-node,.flume-ng-{sources:flume-kafka-source,sinks:flume-ng-kafka-sink}}:1.11.0 \
+        org.slf4j:slf4j-simple:1.7.36
+    ;;
 opensearch)
     maven_copy org.opensearch:opensearch:2.19.6 org.opensearch.plugin:transport-netty4-client:2.19.6 \
         org.apache.logging.log4j:log4j-core:2.25.4
