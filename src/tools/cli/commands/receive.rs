@@ -12,6 +12,7 @@ use std::time::Duration;
 use crate::batch::Validation;
 use crate::config;
 use crate::config::{Config, ConfigError, URL};
+use crate::sys::fs::descriptor;
 use crate::tools::receiver::{
     Acknowledge, ExtraOptions, Forward, Forwarded, Observer, Options, Receiver, Stats, Stopper,
     Sync, TlsFiles,
@@ -159,6 +160,9 @@ enum Validate {
 }
 
 pub(crate) fn run(arguments: Arguments) -> Result<Outcome, Box<dyn Error>> {
+    // The checks would be half of a small batch's system calls.
+    descriptor::assume_no_application();
+
     if let Some(registry) = &arguments.register {
         registry.check(arguments.listen, arguments.advertise.as_ref())?;
     }
