@@ -214,6 +214,7 @@ mod tests {
             "stdout://?level=WARNING,db,hyper::client,shop::error,warm=trace",
             "stdout://?redact=pin, password&level=warn , db = debug",
             "http://h/in?origin=live&http.query=state%3Dlive",
+            "http://h/in?aws=1&aws.account=2&aws_region=3",
             "file:///100%25/a%20b.log",
         ] {
             assert_eq!(warnings(url), "", "{url}");

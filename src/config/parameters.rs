@@ -55,7 +55,10 @@ pub(super) fn split(query: &str) -> Result<(String, String), ConfigError> {
 /// Returns a warning for each of the `forwarded` parameters that resembles an option.
 pub(super) fn warnings(forwarded: &str) -> impl Iterator<Item = String> {
     let names = forwarded.split('&').filter_map(|pair| name_in(pair).ok());
-    names.filter(|name| !name.is_empty() && resembles(name, all_options())).map(|name| {
+    // Servers have parameters such as `aws_region`, which every release has passed on silently.
+    let options = || all_options().filter(|option| !option.starts_with("aws."));
+
+    names.filter(move |name| !name.is_empty() && resembles(name, options())).map(|name| {
         format!(
             "`{}` is no option, and is sent to the server; {} To send it without this warning, use \
              http.query",
