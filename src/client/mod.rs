@@ -113,7 +113,7 @@ const FIRST_STREAM: StreamId = StreamId(0);
 ///
 /// * A child process leaves its records to a running ancestor if no server can be reached. That
 ///   ancestor must have logged, with the same `name` and destination, and its exit must wait at
-///   least as long as the child would.
+///   least as long as the child's would.
 /// * Unless `close.deadline` is set, the exit of a forked child does not wait for an unreachable
 ///   server if its parent opened the client and is still running.
 /// * If a process has several copies of the library, as with Java's class loaders, each copy waits

@@ -12,7 +12,8 @@
 //! | Otherwise | Wait |
 //!
 //! A process's *heir* is an ancestor that will deliver its records (see `recovery::heir`). The two
-//! rows about other processes apply only when a client or its process ends.
+//! rows about other processes apply only when a client or its process ends. Without
+//! `close.deadline`, a close asks no more of the heir than an exit does.
 //!
 //! A server is *down* if every attempt to connect fails. No request is in flight then, so the heir
 //! repeats none. A server that answers slowly, with errors or not at all is not down.
@@ -98,12 +99,14 @@ pub(crate) struct Limits {
     pub(crate) stall: Option<Duration>,
     /// Whether a destination that reports errors gets only [`RETRY_TIME`] without progress.
     pub(crate) heeds_errors: bool,
+    /// How long the heir's exit must wait, if that is not `total`.
+    pub(crate) heir_wait_min: Option<Duration>,
     /// See [`Occasion::is_end`].
     pub(crate) is_end: bool,
 }
 
 /// The state of a wait whose records are not delivered yet.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Default)]
 pub(crate) struct Progress {
     pub(crate) waited: Duration,
     pub(crate) stalled_for: Duration,
@@ -153,7 +156,11 @@ impl Limits {
             Occasion::Exit { is_child } => {
                 Self { heeds_errors: is_child, ..total(NETWORK_EXIT.saturating_sub(of.exit_delay)) }
             }
-            Occasion::Close => total(of.close_deadline),
+            // A destructor closes the client of each C++ child that returns from `main`.
+            Occasion::Close => Self {
+                heir_wait_min: Some(NETWORK_EXIT.min(of.close_deadline)),
+                ..total(of.close_deadline)
+            },
             Occasion::Collection => Self { heeds_errors: true, ..total(of.close_deadline) },
             Occasion::Framework | Occasion::Record | Occasion::LastRecord => {
                 Self { stall: Some(NETWORK_STALL), heeds_errors: true, ..total(of.close_deadline) }
@@ -163,7 +170,8 @@ impl Limits {
 
     /// Applies the module's table.
     pub(crate) fn decide(&self, progress: Progress, relatives: Relatives) -> Decision {
-        let is_heir_patient = relatives.heir_wait >= Some(self.total.unwrap_or(Duration::MAX));
+        let heir_wait_min = self.heir_wait_min.or(self.total).unwrap_or(Duration::MAX);
+        let is_heir_patient = relatives.heir_wait >= Some(heir_wait_min);
         let may_leave = self.is_end && is_heir_patient && !progress.is_in_private_memory;
 
         if may_leave && progress.is_down() {

@@ -91,7 +91,8 @@ impl World {
     fn end(&mut self, ancestors: &[Ancestor], limits: &Limits, first: usize) {
         let start = self.now;
         let answer_at = start.max(self.up_at) + self.latency;
-        let is_patient = !limits.heeds_errors && Some(answer_at - start) < limits.total;
+        let promised_wait = limits.heir_wait_min.or(limits.total);
+        let is_patient = !limits.heeds_errors && Some(answer_at - start) < promised_wait;
         let is_orderly = |it: &Ancestor| matches!(it.ending, Ending::Exit | Ending::Close);
         let is_promised = is_patient && ancestors.iter().all(is_orderly);
 
@@ -114,7 +115,7 @@ impl World {
             if decision != Decision::Wait && !is_failing {
                 assert!(Some(waited) >= limits.total, "a request in flight was abandoned early");
             }
-            if decision == Decision::Wait && is_failing && relatives.heir_wait >= limits.total {
+            if decision == Decision::Wait && is_failing && relatives.heir_wait >= promised_wait {
                 assert!(waited < RETRY_TIME, "a child has waited in place of its heir");
             }
             self.now += STEP;
@@ -143,4 +144,40 @@ fn a_record_that_its_process_could_deliver_arrives_and_no_other_is_lost_unnotice
         leaves += world.leaves;
     }
     assert!(leaves > 200, "only {leaves} processes have left records to an heir");
+}
+
+/// Returns how a child's wait ends, and after how many milliseconds. The child has `deadline`, its
+/// heir waits for `heir_wait`, and the server delivers nothing and stays in the state of `server`.
+fn outcome(
+    occasion: Occasion,
+    deadline: Option<Duration>,
+    heir_wait: Option<Duration>,
+    server: Progress,
+) -> (Decision, u128) {
+    let options = Circumstances {
+        close_deadline: deadline.unwrap_or(Duration::from_secs(5)),
+        is_close_deadline_set: deadline.is_some(),
+        ..Circumstances::default()
+    };
+    let limits = Limits::new(occasion, &options);
+
+    let mut decisions = (0..).map(|steps| {
+        let progress = Progress { waited: STEP * steps, stalled_for: STEP * steps, ..server };
+        let heir_wait = heir_wait.filter(|_| limits.needs_relatives(progress));
+        let relatives = Relatives { heir_wait, has_inherited: false };
+        (limits.decide(progress, relatives), progress.waited.as_millis())
+    });
+    decisions.find(|(decision, _)| *decision != Decision::Wait).unwrap()
+}
+
+#[test]
+fn a_default_close_leaves_its_records_to_an_heir_with_the_default_exit() {
+    let down = Progress { is_failing: true, ..Progress::default() };
+    let close = |deadline, heir_wait| outcome(Occasion::Close, deadline, heir_wait, down);
+    let seconds = |count| Some(Duration::from_secs(count));
+
+    assert_eq!(close(None, seconds(2)), (Decision::Leave, 100));
+    assert_eq!(close(None, seconds(1)), (Decision::GiveUp, 5_000));
+    assert_eq!(close(None, None), (Decision::GiveUp, 5_000));
+    assert_eq!(close(seconds(5), seconds(2)), (Decision::GiveUp, 5_000));
 }
