@@ -828,6 +828,43 @@ fn timed_a_childs_exit_leaves_a_failing_destination_to_its_parent() {
     assert_eq!(support::cat(&[store.path().to_str().unwrap()]), ["from the child"]);
 }
 
+/// Returns the URL of the server at `address`, with the rings and the spool in `dir`.
+fn http_url(address: std::net::SocketAddr, dir: &Path, options: &str) -> String {
+    format!("http://{address}/in?name=jobs&ring.dir={}/ring{options}", dir.display())
+}
+
+/// Runs a child that logs a record and exits, and returns its standard error.
+fn errors_of_child(client: &Client, dir: &Path) -> String {
+    let path = dir.join("errors");
+    let errors = std::fs::File::create(&path).unwrap();
+    wait_for(fork(|| {
+        redirect(2, &errors);
+        client.info("from the child");
+        logdrive::internals::client::exit::end_all(&mut || true);
+        true
+    }));
+    std::fs::read_to_string(path).unwrap()
+}
+
+#[test]
+fn a_child_leaves_a_server_that_refuses_or_hangs_to_its_parent() {
+    let refusing = Endpoint::start(|_| (503, String::new()));
+    let hung = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+
+    for address in [refusing.address, hung.local_addr().unwrap()] {
+        let dir = tempfile::tempdir().unwrap();
+        wait_for(fork(|| {
+            let url = http_url(address, dir.path(), "&close.deadline=1m");
+            let client = Client::open(&url).unwrap();
+            client.info("from the parent");
+
+            let errors = errors_of_child(&client, dir.path());
+            assert!(!errors.contains("record in the spool:"), "{errors}");
+            true
+        }));
+    }
+}
+
 #[test]
 fn a_child_tells_its_own_end_at_exit() {
     let dir = tempfile::tempdir().unwrap();

@@ -111,7 +111,7 @@ const FIRST_STREAM: StreamId = StreamId(0);
 /// 2 s, and at most 50 ms once its deadline has passed. An exit also delivers what dead processes
 /// of the same `name` have left.
 ///
-/// * A child process leaves its records to a running ancestor if no server can be reached. That
+/// * A child process leaves its records to a running ancestor if the server is failing. That
 ///   ancestor must have logged, with the same `name` and destination, and its exit must wait at
 ///   least as long as the child's would.
 /// * Unless `close.deadline` is set, the exit of a forked child does not wait for an unreachable

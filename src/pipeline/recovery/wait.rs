@@ -75,6 +75,7 @@ fn within(
             waited: now.since(start),
             stalled_for: now.since(moved_at),
             is_failing: shared.flush_tracker.output_state() == OutputState::Failing,
+            is_refused: shared.flush_tracker.is_refused(),
             is_in_private_memory: false,
         };
         if decider.decide(&limits, state) != Decision::Wait || !go_on() {

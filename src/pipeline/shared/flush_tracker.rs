@@ -75,6 +75,8 @@ pub(crate) struct FlushTracker {
     /// The moment until which the destination counts as acknowledging.
     delivery_due: AtomicU64,
     output_state: AtomicU8,
+    /// Whether a server has answered with a retriable error, and no request is in flight.
+    is_refused: AtomicBool,
     state: Mutex<State>,
     /// Notified when a flush completes or the tracker closes. Any other notification would cost
     /// each call with `flush_on` two context switches.
@@ -231,6 +233,16 @@ impl FlushTracker {
         // Relaxed, both: they only bound waits.
         self.progress.store(delivered, Ordering::Relaxed);
         self.output_state.store(state as u8, Ordering::Relaxed);
+    }
+
+    pub(crate) fn set_refused(&self, is_refused: bool) {
+        // Relaxed: it only bounds waits.
+        self.is_refused.store(is_refused, Ordering::Relaxed);
+    }
+
+    pub(crate) fn is_refused(&self) -> bool {
+        // Relaxed: see `set_refused`.
+        self.is_refused.load(Ordering::Relaxed)
     }
 
     /// Publishes when the destination's next delivery will be overdue.

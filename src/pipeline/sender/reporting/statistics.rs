@@ -67,6 +67,7 @@ impl Statistics {
         cx.backlog.mailbox().set_oldest_flowing_ms(oldest_flowing_ms(cx, wall_ms, stuck));
         let delivered = stats.delivered + stats.unconfirmed + stats.adopted_delivered;
         self.flush_tracker.set_progress(delivered, router.output_state(&stats.receivers));
+        self.flush_tracker.set_refused(!cx.retried.is_empty() && !router.awaits_answers());
         self.forecast_room(cx, delivered, &blocked);
 
         let delivery = Delivery {

@@ -5,7 +5,7 @@
 //!
 //! | Condition | Decision |
 //! |---|---|
-//! | The server is down, and the heir's exit waits at least as long as this wait would | Leave |
+//! | The server is failing, and the heir's exit waits at least as long as this one would | Leave |
 //! | The total time is over | Give up |
 //! | A descendant has ended, and its records are undelivered | Wait |
 //! | The destination has stalled | Give up |
@@ -15,8 +15,13 @@
 //! rows about other processes apply only when a client or its process ends. Without
 //! `close.deadline`, a close asks no more of the heir than an exit does.
 //!
-//! A server is *down* if every attempt to connect fails. No request is in flight then, so the heir
-//! repeats none. A server that answers slowly, with errors or not at all is not down.
+//! A server is failing if it has acknowledged nothing for one of these times:
+//!
+//! | State | Time | Request in flight |
+//! |---|---|---|
+//! | *Down*: every attempt to connect fails | [`RETRY_TIME`] | None |
+//! | Its last answer was a retriable error | [`REFUSAL_TIME`] | None |
+//! | Any other | [`SILENCE_TIME`] | The heir repeats it, which may cause duplicates |
 
 use std::time::Duration;
 
@@ -33,6 +38,10 @@ const NETWORK_STALL: Duration = Duration::from_millis(500);
 pub(crate) const RETRY_TIME: Duration = Duration::from_millis(100);
 /// The longest that a network destination delays the exit, unless `close.deadline` is set.
 pub(crate) const NETWORK_EXIT: Duration = Duration::from_secs(2);
+/// The time that a server which answers with errors gets to accept a retry.
+const REFUSAL_TIME: Duration = Duration::from_secs(1);
+/// The time that a slow server gets to answer. It ends just before a default exit would give up.
+const SILENCE_TIME: Duration = NETWORK_EXIT.saturating_sub(RETRY_TIME);
 
 /// The occasion of a wait, which determines its limits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -112,6 +121,8 @@ pub(crate) struct Progress {
     pub(crate) stalled_for: Duration,
     /// Whether writes to the local output fail, or all servers are unreachable.
     pub(crate) is_failing: bool,
+    /// Whether a server has answered with a retriable error, and no request is in flight.
+    pub(crate) is_refused: bool,
     /// Whether some of the records are in no file, where an heir could find them.
     pub(crate) is_in_private_memory: bool,
 }
@@ -174,7 +185,7 @@ impl Limits {
         let is_heir_patient = relatives.heir_wait >= Some(heir_wait_min);
         let may_leave = self.is_end && is_heir_patient && !progress.is_in_private_memory;
 
-        if may_leave && progress.is_down() {
+        if may_leave && progress.is_server_failing() {
             Decision::Leave
         } else if self.total.is_some_and(|total| progress.waited >= total) {
             Decision::GiveUp
@@ -189,7 +200,7 @@ impl Limits {
 
     /// Returns whether [`Limits::decide`] depends on the relatives, which are costly to look up.
     pub(crate) fn needs_relatives(&self, progress: Progress) -> bool {
-        self.is_end && (progress.is_down() || self.has_stalled(progress))
+        self.is_end && (progress.is_server_failing() || self.has_stalled(progress))
     }
 
     pub(crate) fn has_stalled(&self, progress: Progress) -> bool {
@@ -201,5 +212,10 @@ impl Limits {
 impl Progress {
     pub(crate) fn is_down(self) -> bool {
         self.is_failing && self.stalled_for >= RETRY_TIME
+    }
+
+    fn is_server_failing(self) -> bool {
+        let patience = if self.is_refused { REFUSAL_TIME } else { SILENCE_TIME };
+        self.is_down() || self.stalled_for >= patience
     }
 }

@@ -107,13 +107,14 @@ impl World {
             let waited = self.now - start;
             let is_failing = self.now < self.up_at;
             let progress =
-                Progress { waited, stalled_for: waited, is_failing, is_in_private_memory: false };
+                Progress { waited, stalled_for: waited, is_failing, ..Progress::default() };
             let known =
                 if limits.needs_relatives(progress) { relatives } else { Default::default() };
             decision = limits.decide(progress, known);
 
             if decision != Decision::Wait && !is_failing {
-                assert!(Some(waited) >= limits.total, "a request in flight was abandoned early");
+                let is_hung = decision == Decision::Leave && waited >= SILENCE_TIME;
+                assert!(is_hung || Some(waited) >= limits.total, "a request was abandoned early");
             }
             if decision == Decision::Wait && is_failing && relatives.heir_wait >= promised_wait {
                 assert!(waited < RETRY_TIME, "a child has waited in place of its heir");
@@ -180,4 +181,20 @@ fn a_default_close_leaves_its_records_to_an_heir_with_the_default_exit() {
     assert_eq!(close(None, seconds(1)), (Decision::GiveUp, 5_000));
     assert_eq!(close(None, None), (Decision::GiveUp, 5_000));
     assert_eq!(close(seconds(5), seconds(2)), (Decision::GiveUp, 5_000));
+}
+
+#[test]
+fn a_child_leaves_a_server_that_refuses_or_hangs_only_to_an_heir() {
+    let hung = Progress::default();
+    let refusing = Progress { is_refused: true, ..hung };
+    let minute = Some(Duration::from_secs(60));
+
+    for (server, millis) in [(refusing, 1_000), (hung, 1_900)] {
+        for occasion in [Occasion::Exit { is_child: true }, Occasion::Close] {
+            let left = (Decision::Leave, millis);
+            assert_eq!(outcome(occasion, None, Some(NETWORK_EXIT), server), left);
+            assert_eq!(outcome(occasion, minute, minute, server), left);
+            assert_eq!(outcome(occasion, minute, None, server), (Decision::GiveUp, 60_000));
+        }
+    }
 }

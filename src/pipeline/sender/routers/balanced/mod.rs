@@ -926,6 +926,10 @@ impl BalancedRouter {
         self.enqueue(cx, pending, wait);
     }
 
+    pub(crate) fn awaits_answers(&self) -> bool {
+        !self.in_flight.is_empty()
+    }
+
     /// Returns whether `server` keeps responding with errors, and accepts no records.
     pub(crate) fn is_refused_by(&self, now: Moment, server: Target) -> bool {
         self.breakers.refuses_all(now, server)
