@@ -866,6 +866,17 @@ fn a_child_leaves_a_server_that_refuses_or_hangs_to_its_parent() {
 }
 
 #[test]
+fn a_close_succeeds_if_only_a_dead_childs_records_are_undelivered() {
+    let dir = tempfile::tempdir().unwrap();
+    let url = http_url(support::reserved_address(), dir.path(), "&warnings=false");
+    wait_for(fork(|| {
+        let client = Client::open(&url).unwrap();
+        wait_for(fork(|| client.log(Severity::Info, "from the child").is_ok()));
+        client.close(Duration::from_secs(3)).is_ok()
+    }));
+}
+
+#[test]
 fn a_child_tells_its_own_end_at_exit() {
     let dir = tempfile::tempdir().unwrap();
     let store = dir.path().join("store");

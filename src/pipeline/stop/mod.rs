@@ -196,8 +196,11 @@ impl Stopping {
             if awaits_recovery {
                 wait::for_orphans_at_end(shared, rest(), &mut || true);
             }
-            // Losses during the flush and the recovery are reported in new records.
-            if awaits_recovery || shared.mailbox.losses().journal.has_unreported() {
+
+            // Losses during the flush and the recovery are reported in new records. If the orphans
+            // have taken all the time, another flush would fail although it has nothing to deliver.
+            let may_flush_again = awaits_recovery && !rest().is_zero();
+            if may_flush_again || shared.mailbox.losses().journal.has_unreported() {
                 destination.is_resolved =
                     destination.request_flush().is_some_and(|it| destination.wait(it, rest()));
             }
