@@ -859,8 +859,8 @@ fn a_child_leaves_a_server_that_refuses_or_hangs_to_its_parent() {
             client.info("from the parent");
 
             let errors = errors_of_child(&client, dir.path());
-            assert!(!errors.contains("record in the spool:"), "{errors}");
-            true
+            assert!(!errors.contains("left "), "{errors}");
+            client.close(Duration::ZERO).is_err()
         }));
     }
 }

@@ -392,7 +392,7 @@ impl Counters {
             recovery_failures,
             recovery_failure: self.batch.recovery_failure.lock().clone(),
             unrecorded: 0,
-            heir: None,
+            has_heir: false,
         }
     }
 }
@@ -429,8 +429,8 @@ pub(crate) struct Health {
     /// Log calls that the flight recorder skipped, because the record was too large or the thread
     /// had no buffer.
     pub unrecorded: u64,
-    /// The PID of the ancestor to which this process has left its undelivered records.
-    pub heir: Option<u32>,
+    /// Whether this process has left its undelivered records to a running ancestor.
+    pub has_heir: bool,
     /// Most serious first. Empty if the client is healthy.
     pub problems: Vec<Problem>,
 }

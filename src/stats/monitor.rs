@@ -43,7 +43,6 @@ enum Subject {
     Unrecorded,
     Recovery,
     Undelivered,
-    Heir,
     Outage,
     Degraded,
 }
@@ -122,25 +121,18 @@ impl Monitor {
     /// Returns the warning of the records that a client leaves undelivered, once.
     fn check_backlog(&mut self, health: &Health, now: Moment) -> Option<Warning> {
         let count = health.stats.sender.stored;
-        let subject = if health.heir.is_some() { Subject::Heir } else { Subject::Undelivered };
-        if count == 0 || self.reported.insert(subject, (now, 0)).is_some() {
+        let is_due = count > 0 && !health.has_heir;
+        if !is_due || self.reported.insert(Subject::Undelivered, (now, 0)).is_some() {
             return None;
         }
 
-        let left = format!("left {}", records(count));
         let cause = cause_of_backlog(health);
-        if let Some(pid) = health.heir {
-            // The heir may still exec or be killed.
-            let message = format!("{left} for process {pid} to deliver: {cause}");
-            return Some(Warning { kind: WarningKind::Outage, count, message });
-        }
-
         let lost = if health.stats.spool_memory_mode {
             "; those that are only in memory are lost"
         } else {
             self.risk
         };
-        let message = format!("{left} in the spool: {cause}{lost}");
+        let message = format!("left {} in the spool: {cause}{lost}", records(count));
         Some(Warning { kind: WarningKind::Undelivered, count, message })
     }
 

@@ -67,7 +67,7 @@ def test_the_parent_waits_for_the_server_in_place_of_its_child(programs, receive
     _, errors = job.communicate(timeout=PATIENCE_SECONDS)
     assert "task" in receiver.messages()
     assert "drain" not in errors
-    assert f"left 1 record for process {job.pid} to deliver" in errors
+    assert "left " not in errors
 
 
 @pytest.mark.parametrize("roles", ["fork logs gives-up", "forkserver logs logs-on", "fork silent dies"])

@@ -168,10 +168,10 @@ impl Mailbox {
         self.slot_repair_requested.swap(false, Ordering::AcqRel)
     }
 
-    /// Returns the token of the running ancestor to which this process has left its records.
-    pub(crate) fn heir(&self) -> Option<String> {
+    /// Returns whether this process has left its records to an ancestor that still runs.
+    pub(crate) fn has_heir(&self) -> bool {
         let token = self.heir.lock().clone();
-        token.filter(|token| process::runs(token))
+        token.is_some_and(|token| process::runs(&token))
     }
 
     pub(crate) fn set_heir(&self, token: Option<String>) {
