@@ -877,6 +877,20 @@ fn a_close_succeeds_if_only_a_dead_childs_records_are_undelivered() {
 }
 
 #[test]
+fn each_child_of_a_parent_that_has_not_logged_warns_of_its_own_records() {
+    let dir = tempfile::tempdir().unwrap();
+    let url = http_url(support::reserved_address(), dir.path(), "&close.deadline=1s");
+    wait_for(fork(|| {
+        let client = Client::open(&url).unwrap();
+        for _ in 0..3 {
+            let errors = errors_of_child(&client, dir.path());
+            assert!(errors.contains("left 1 record in the spool"), "{errors}");
+        }
+        true
+    }));
+}
+
+#[test]
 fn a_child_tells_its_own_end_at_exit() {
     let dir = tempfile::tempdir().unwrap();
     let store = dir.path().join("store");

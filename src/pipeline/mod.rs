@@ -362,6 +362,13 @@ impl Pipeline {
         self.branches[0].telemetry.controlled.get_or_init(|| client);
     }
 
+    /// Names the ancestor from which this forked process has inherited the client.
+    pub(crate) fn set_opener(&self, pid: u32) {
+        for branch in &self.branches {
+            branch.telemetry.opener_pid.get_or_init(|| pid);
+        }
+    }
+
     /// Returns whether the background threads of the client's first destination were started.
     pub(crate) fn has_threads(&self) -> bool {
         !self.branches[0].threads.are_unstarted()

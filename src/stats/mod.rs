@@ -393,6 +393,7 @@ impl Counters {
             recovery_failure: self.batch.recovery_failure.lock().clone(),
             unrecorded: 0,
             has_heir: false,
+            is_child: false,
         }
     }
 }
@@ -431,6 +432,8 @@ pub(crate) struct Health {
     pub unrecorded: u64,
     /// Whether this process has left its undelivered records to a running ancestor.
     pub has_heir: bool,
+    /// Whether this process ends while its parent, which has opened the client, still runs.
+    pub is_child: bool,
     /// Most serious first. Empty if the client is healthy.
     pub problems: Vec<Problem>,
 }

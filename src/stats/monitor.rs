@@ -120,7 +120,10 @@ impl Monitor {
 
     /// Returns the warning of the records that a client leaves undelivered, once.
     fn check_backlog(&mut self, health: &Health, now: Moment) -> Option<Warning> {
-        let count = health.stats.sender.stored;
+        let sender = &health.stats.sender;
+        let own = sender.stored.saturating_sub(sender.adopted_stored);
+        // Each child adopts the records of the earlier ones, which have warned of them already.
+        let count = if health.is_child && own > 0 { own } else { sender.stored };
         let is_due = count > 0 && !health.has_heir;
         if !is_due || self.reported.insert(Subject::Undelivered, (now, 0)).is_some() {
             return None;

@@ -993,6 +993,8 @@ impl ForkChain {
         })?;
         if self.opener == fork::generation() {
             *self.held_log_files.lock() = HeldLogFiles::default();
+        } else {
+            pipeline.set_opener(self.opener_pid);
         }
 
         let process = ProcessState::new(pipeline, direct.clone());
