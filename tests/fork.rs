@@ -891,6 +891,25 @@ fn each_child_of_a_parent_that_has_not_logged_warns_of_its_own_records() {
 }
 
 #[test]
+fn the_warning_before_sigterm_does_not_advise_a_longer_deadline() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("errors");
+    let hung = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let url = http_url(hung.local_addr().unwrap(), dir.path(), "&flush_on_signal=true");
+    let status = status_of(fork(|| {
+        redirect(2, &appending(&path));
+        let client = Client::open(&url).unwrap();
+        client.info("last");
+        // SAFETY: it only sends a signal to this child.
+        unsafe { libc::raise(libc::SIGTERM) == 0 }
+    }));
+
+    let errors = std::fs::read_to_string(path).unwrap();
+    assert_eq!(libc::WTERMSIG(status), libc::SIGTERM);
+    assert!(errors.contains("left 1 record") && !errors.contains("close.deadline"), "{errors}");
+}
+
+#[test]
 fn a_child_tells_its_own_end_at_exit() {
     let dir = tempfile::tempdir().unwrap();
     let store = dir.path().join("store");

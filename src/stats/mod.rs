@@ -394,6 +394,7 @@ impl Counters {
             unrecorded: 0,
             has_heir: false,
             is_child: false,
+            is_wait_fixed: false,
         }
     }
 }
@@ -434,6 +435,8 @@ pub(crate) struct Health {
     pub has_heir: bool,
     /// Whether this process ends while its parent, which has opened the client, still runs.
     pub is_child: bool,
+    /// Whether a higher `close.deadline` would not lengthen the last wait.
+    pub is_wait_fixed: bool,
     /// Most serious first. Empty if the client is healthy.
     pub problems: Vec<Problem>,
 }

@@ -292,14 +292,12 @@ impl Monitor {
 
 /// Says why a close or exit has left records, and whether more time could have helped.
 fn cause_of_backlog(health: &Health) -> String {
-    const MORE_TIME: &str = "to wait longer, raise close.deadline";
+    let advice = if health.is_wait_fixed { "" } else { "; to wait longer, raise close.deadline" };
     let is_connected = health.stats.sender.receivers.iter().any(|server| server.is_connected);
     match health.obstacles() {
-        None => format!("{} in time; {MORE_TIME}", health::NO_ACKNOWLEDGEMENT),
+        None => format!("{} in time{advice}", health::NO_ACKNOWLEDGEMENT),
         // A store that limits its rate responds with errors too.
-        Some(errors) if is_connected && health.stats.sender.delivered > 0 => {
-            format!("{errors}; {MORE_TIME}")
-        }
+        Some(errors) if is_connected && health.stats.sender.delivered > 0 => errors + advice,
         Some(errors) => errors,
     }
 }
