@@ -1,6 +1,7 @@
 //! Clients in the small shared memory of a container.
 
 use std::fs::File;
+use std::os::unix::fs::DirBuilderExt;
 use std::path::Path;
 use std::process::Command;
 use std::sync::Barrier;
@@ -104,8 +105,7 @@ fn the_rings_of_all_clients_share_one_budget() {
         assert!((20..20_000).contains(&accepted.count()), "each client has some room");
         client.log(Severity::Warn, "the reserve has room").unwrap();
         let free = free_percent(&mount.dir());
-        // The budget is 24 MiB, and the clients' own shares are 15 MiB in all.
-        assert!(free >= 38, "the rings leave {free} %");
+        assert!(free >= 60, "the rings leave {free} %");
     }
     for client in clients {
         client.close(Duration::ZERO).unwrap_err();
@@ -118,16 +118,17 @@ fn a_client_keeps_its_share_beside_rings_that_hold_the_budget_and_names_them() {
     let env = TestEnv::with_rings_in(mount.dir().join("rings"));
     let options = format!("name=shop&codec=gzip&spool.dir={}", env.spool_dir().display());
     let url = env.url(&[reserved_address()], &options);
+
+    // What a killed process of another name leaves: a sparse arena that has grown.
+    let slot = env.ring_dir().join("job/@slots").join("1".repeat(32));
+    std::fs::DirBuilder::new().recursive(true).mode(0o700).create(&slot).unwrap();
+    std::fs::write(slot.join("arena"), vec![1; 24 << 20]).unwrap();
+    File::options().append(true).open(slot.join("arena")).unwrap().set_len(64 << 20).unwrap();
+
     let (sender, warnings) = std::sync::mpsc::channel();
     let builder = Client::builder().url(&url);
     let client =
         builder.on_warning(move |it| drop(sender.send(it.message.clone()))).open().unwrap();
-
-    // What a killed process of another name leaves: a sparse arena that has grown.
-    let slot = env.ring_dir().join("job/@slots").join("1".repeat(32));
-    std::fs::create_dir_all(&slot).unwrap();
-    std::fs::write(slot.join("arena"), vec![1; 24 << 20]).unwrap();
-    File::options().append(true).open(slot.join("arena")).unwrap().set_len(64 << 20).unwrap();
 
     let line = Vec::from_iter((0..15_000_u32).map(|it| b'a' + (it * it / 7 % 26) as u8));
     let accepted = (0..20_000).take_while(|_| client.log(Severity::Info, &line).is_ok()).count();

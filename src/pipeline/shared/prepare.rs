@@ -24,7 +24,7 @@ use crate::outputs::session::Routing;
 use crate::outputs::transport::host;
 use crate::pipeline::shared::topic_metadata::TopicMetadata;
 use crate::primitives::ids::StreamId;
-use crate::ring::arena::budget::{Budget, Guarantee, Measurement};
+use crate::ring::arena::budget::{Budget, Measurement};
 use crate::ring::{Arena, DestinationInfo};
 use crate::storage::slots::{Slot, SlotDirs};
 use crate::storage::{slots, spool};
@@ -43,7 +43,7 @@ const SPARSE_ARENA_BYTES_MAX: u64 = 64 * MIB;
 const VOLUME_ARENA_BYTES_MAX: u64 = 24 * MIB;
 /// The smallest useful arena.
 const ARENA_BYTES_MIN: u64 = MIB;
-/// The size to which a sparse arena can grow even if the tmpfs is short of space.
+/// The size to which a sparse arena can grow even if others have used up the rings' budget.
 const GUARANTEED_ARENA_BYTES: u64 = 512 * KIB;
 /// The largest default quota of a spool on tmpfs.
 const SPOOL_BYTES_MAX: u64 = 64 * MIB;
@@ -357,6 +357,10 @@ pub(crate) struct TmpfsBudget {
     ring_bytes: u64,
     /// What those arenas lack to their guaranteed size.
     promised_bytes: u64,
+    /// The part of `ring_bytes` in large arenas whose processes have died.
+    abandoned_bytes: u64,
+    /// The part in the other large arenas.
+    burst_bytes: u64,
 }
 
 impl TmpfsBudget {
@@ -364,7 +368,19 @@ impl TmpfsBudget {
     /// unknown file system.
     pub(crate) fn of(dir: &Path) -> Option<Self> {
         let system = FileSystem::of(dir).ok().filter(FileSystem::is_tmpfs)?;
-        Some(Self::in_place(&system, memory::limit_bytes(), &slots::arenas_beside(dir)))
+        let arenas = slots::arenas_beside(dir);
+        let sizes = Vec::from_iter(arenas.iter().map(|(_, bytes)| *bytes));
+        let mut budget = Self::in_place(&system, memory::limit_bytes(), &sizes);
+
+        // Looking up an owner costs several system calls, and a server may have hundreds of slots.
+        for (slot, bytes) in arenas.iter().filter(|(_, bytes)| *bytes > ARENA_BYTES_MIN) {
+            if slots::is_abandoned(slot) {
+                budget.abandoned_bytes += bytes;
+            } else {
+                budget.burst_bytes += bytes;
+            }
+        }
+        Some(budget)
     }
 
     /// `arenas` has the allocated bytes of each slot's arena.
@@ -380,6 +396,8 @@ impl TmpfsBudget {
                 .iter()
                 .map(|it| GUARANTEED_ARENA_BYTES.saturating_sub(*it))
                 .sum(),
+            abandoned_bytes: 0,
+            burst_bytes: 0,
         }
     }
 
@@ -416,7 +434,7 @@ impl TmpfsBudget {
         !(self.is_crowded() && self.is_short())
     }
 
-    /// Returns the size that an arena gets without the rings' budget.
+    /// Returns the default size of an arena that cannot share the rings' budget.
     fn fixed_arena_bytes(&self) -> u64 {
         let own = self.common_bytes() / 8 / self.slots;
         SPARSE_ARENA_BYTES_MAX.min(own).min(self.free_bytes / 4).max(ARENA_BYTES_MIN)
@@ -452,27 +470,32 @@ impl TmpfsBudget {
     pub(super) fn measurement(&self) -> Measurement {
         let budget_bytes = self.all_rings_bytes();
         let is_ample = budget_bytes / self.slots >= SPARSE_ARENA_BYTES_MAX;
+        let free_bytes = self.free_bytes;
         if is_ample || self.total_bytes == u64::MAX {
-            return Measurement { free_bytes: self.free_bytes, free_bytes_min: 0 };
+            return Measurement { free_bytes, free_bytes_min: 0, is_provisional: false };
         }
 
         // Dozens of idle workers must not reserve the whole budget.
         let usable_bytes = budget_bytes - self.promised_bytes.min(budget_bytes / 4);
-        let free_bytes_min = self.free_bytes + self.ring_bytes - usable_bytes;
-        Measurement { free_bytes: self.free_bytes, free_bytes_min }
+        let unclaimed_bytes = free_bytes + self.ring_bytes;
+        let usual_min = unclaimed_bytes - usable_bytes;
+
+        // A dead process keeps its rings until it is recovered, which may never happen. The running
+        // ones together can still have what a single process gets without the budget.
+        let running_bytes = (self.common_bytes() / 8).min(usable_bytes);
+        let lowest_min = (unclaimed_bytes - self.abandoned_bytes).saturating_sub(running_bytes);
+        let free_bytes_min = usual_min.min(lowest_min.max(self.others_bytes()));
+
+        let is_provisional = self.slots > 1 && self.burst_bytes > budget_bytes / 2;
+        Measurement { free_bytes, free_bytes_min, is_provisional }
     }
 
     /// Returns the budget for the sparse `arena` in the slot directory `dir`.
     pub(super) fn ring_budget(&self, dir: &Path, arena: &Arena) -> Budget {
         // Unlike the slot, the root directory stays within reach after `setuid`.
         let root = slots::root_above(dir).unwrap_or(dir);
-        let guarantee = Guarantee {
-            bytes_min: GUARANTEED_ARENA_BYTES.max(2 * arena.record_bytes_max() as u64),
-            // A killed process keeps its part of the budget until it is recovered.
-            share_bytes: self.fixed_arena_bytes(),
-            others_bytes: self.others_bytes(),
-        };
-        Budget::new(root, guarantee, self.measurement())
+        let guaranteed_bytes = GUARANTEED_ARENA_BYTES.max(2 * arena.record_bytes_max() as u64);
+        Budget::new(root, guaranteed_bytes, self.measurement())
     }
 
     fn is_crowded(&self) -> bool {
@@ -520,6 +543,8 @@ mod tests {
             slots: 1,
             ring_bytes: 0,
             promised_bytes: 0,
+            abandoned_bytes: 0,
+            burst_bytes: 0,
         }
     }
 
@@ -574,6 +599,26 @@ mod tests {
         assert_eq!([level(0, &[1, 1]), level(0, &[20, 1]), level(0, &[15, 15])], [40; 3]);
         assert_eq!(level(0, &[0; 8]), 44, "each new process is guaranteed some");
         assert_eq!(level(24, &[1]), 28, "the spool gets half of what other files leave");
+    }
+
+    #[test]
+    fn only_the_rings_of_dead_processes_extend_the_budget() {
+        let room = |other: u64, is_dead: bool| {
+            let budget = TmpfsBudget {
+                free_bytes: (64 - other) * MIB,
+                slots: 2,
+                ring_bytes: other * MIB,
+                abandoned_bytes: if is_dead { other * MIB } else { 0 },
+                burst_bytes: if is_dead { 0 } else { other * MIB },
+                ..share(64 * MIB, u64::MAX)
+            };
+            let Measurement { free_bytes, free_bytes_min, is_provisional } = budget.measurement();
+            (free_bytes.saturating_sub(free_bytes_min) / MIB, is_provisional)
+        };
+        assert_eq!(room(24, false), (0, true));
+        assert_eq!(room(24, true), (6, false));
+        assert_eq!(room(10, true), (14, false));
+        assert_eq!(room(46, true), (2, false), "a quarter stays free for other programs");
     }
 
     #[test]

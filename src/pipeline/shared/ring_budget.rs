@@ -26,9 +26,9 @@ pub(in crate::pipeline) fn update(arena: &Arena, dir: &Path) -> bool {
     let is_short = TmpfsBudget::in_place(&system, None, &[]).is_short();
     let is_large = allocator.holds_more_than_is_left();
     if let Some(budget) = allocator.budget()
-        && !(is_short || is_large || has_changed(budget.measurement(), &system))
+        && !(is_short || is_large || is_outdated(budget.measurement(), &system))
     {
-        allocator.limit_growth(budget, system.free_bytes);
+        allocator.limit_growth(budget.room_at(system.free_bytes));
         return false;
     }
 
@@ -55,8 +55,8 @@ pub(super) fn describe_neighbours(dir: &Path) -> Option<String> {
     })
 }
 
-fn has_changed(before: Measurement, system: &FileSystem) -> bool {
+fn is_outdated(before: Measurement, system: &FileSystem) -> bool {
     let room_bytes = before.free_bytes.saturating_sub(before.free_bytes_min);
     let change_bytes = before.free_bytes.abs_diff(system.free_bytes);
-    change_bytes > CHANGE_BYTES_MIN.max(room_bytes / CHANGE_DIVISOR)
+    before.is_provisional || change_bytes > CHANGE_BYTES_MIN.max(room_bytes / CHANGE_DIVISOR)
 }

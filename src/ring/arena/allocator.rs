@@ -188,11 +188,11 @@ impl<'a> Allocator<'a> {
         // Other processes may be growing too. The checks begin below the guaranteed size, so that
         // the reserve for WARN lies within it.
         if let Some(budget) = self.budget()
-            && self.pool.has_backed(chunks_in(budget.guarantee.bytes_min) / 2)
+            && self.pool.has_backed(chunks_in(budget.guaranteed_bytes) / 2)
             && self.pool.cold().is_multiple_of(UNCHECKED_CHUNKS_MAX)
-            && let Some(free_bytes) = budget.measure_free()
+            && let Some(room_bytes) = budget.measure_room()
         {
-            self.limit_growth(budget, free_bytes);
+            self.limit_growth(room_bytes);
         }
         true
     }
@@ -206,7 +206,7 @@ impl<'a> Allocator<'a> {
         let measurement = budget.measurement();
         let budget = self.budget.get_or_init(|| Box::new(budget));
         budget.update(measurement);
-        self.limit_growth(budget, measurement.free_bytes);
+        self.limit_growth(budget.room_at(measurement.free_bytes));
     }
 
     /// Returns whether the arena has more than half of the memory that it could have now.
@@ -214,18 +214,16 @@ impl<'a> Allocator<'a> {
         self.pool.has_backed(self.pool.count() / 2)
     }
 
-    /// Lets the arena take what is left of its `budget` while the tmpfs has `free_bytes`, or grow
-    /// to its guaranteed size. That also resumes growth after a failed allocation.
-    pub(crate) fn limit_growth(&self, budget: &Budget, free_bytes: u64) {
-        let own_bytes = u64::from(self.pool.used() + self.pool.warm()) * layout::CHUNK_BYTES as u64;
-        let guaranteed_bytes = budget.guarantee.at(own_bytes, free_bytes);
-        self.pool.limit_growth(chunks_in(budget.room_at(free_bytes)), chunks_in(guaranteed_bytes));
+    /// Lets the arena grow by `room_bytes`, or to its guaranteed size. That also resumes growth
+    /// after a failed allocation.
+    pub(crate) fn limit_growth(&self, room_bytes: u64) {
+        let guaranteed_bytes = self.budget().map_or(0, |budget| budget.guaranteed_bytes);
+        self.pool.limit_growth(chunks_in(room_bytes), chunks_in(guaranteed_bytes));
     }
 
     /// Returns whether the shared budget has room for `bytes`.
     pub(in crate::ring) fn has_budget_for(&self, bytes: usize) -> bool {
-        let room = |budget: &Budget| Some(budget.room_at(budget.measure_free()?));
-        self.budget().and_then(room).is_none_or(|room| room >= bytes as u64)
+        self.budget().and_then(Budget::measure_room).is_none_or(|room| room >= bytes as u64)
     }
 
     /// Allocates memory for free chunks until `chunks` of them are ready for log calls, or until no

@@ -64,8 +64,8 @@ pub(crate) use location::Location;
 pub(crate) use loss_files::FIRST_REPORTED_SUBJECT;
 pub(crate) use program::Program;
 pub(crate) use roots::{
-    arenas_beside, check_chosen, check_usable, default_root, grown_arena_bytes, ring_dir_of,
-    root_above, roots_below, with_usable_spool_dir,
+    arenas_beside, check_chosen, check_usable, default_root, grown_arena_bytes, is_abandoned,
+    ring_dir_of, root_above, roots_below, with_usable_spool_dir,
 };
 pub(crate) use scan_throttle::{ScanThrottle, claim_warning};
 pub(crate) use slot::{Slot, is_made};

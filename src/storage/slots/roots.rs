@@ -9,12 +9,15 @@ use std::{fs, io};
 use crate::config::Settings;
 use crate::primitives::ids::InstanceId;
 use crate::storage::slots::SlotError;
-use crate::storage::slots::files::{ARENA_FILE, SLOTS_DIR, application_dir};
+use crate::storage::slots::files::{
+    ARENA_FILE, SLOT_FILE, SLOTS_DIR, SPOOL_DIR_FILE, application_dir, read_names,
+};
 use crate::storage::slots::listing::Listing;
 use crate::storage::spool::BLOCK_BYTES;
 use crate::storage::spool::ledger::LEDGER_FILE;
 use crate::sys::fs::file::{self, FileSystem};
 use crate::sys::fs::owner::DEFAULT_DIR_PREFIX;
+use crate::sys::fs::lock::SlotLock;
 use crate::sys::process;
 
 /// The most entries of a volume that a starting client examines. They may be the application's.
@@ -95,13 +98,13 @@ pub(crate) fn check_chosen(
 /// Measures the slots of all applications under one root directory, in order to divide a file
 /// system among their processes. `dir` is any slot directory under that root.
 ///
-/// Returns the bytes that each slot's arena has allocated on demand. An orphan whose arena was
-/// already recovered and removed is left out, since it needs almost no space beyond its records.
-pub(crate) fn arenas_beside(dir: &Path) -> Vec<u64> {
+/// Returns each slot with the bytes that its arena has allocated on demand. An orphan whose arena
+/// was recovered and removed is left out, since it needs almost no space beyond its records.
+pub(crate) fn arenas_beside(dir: &Path) -> Vec<(PathBuf, u64)> {
     // On tmpfs, a directory has two links, and one more for each directory in it.
     let has_one_directory = |dir: &Path| fs::metadata(dir).is_ok_and(|it| it.nlink() == 3);
     if dir.ancestors().skip(1).take(3).all(has_one_directory) {
-        return vec![grown_arena_bytes(dir).unwrap_or(0)];
+        return vec![(dir.to_owned(), grown_arena_bytes(dir).unwrap_or(0))];
     }
 
     let mut arenas = Vec::new();
@@ -111,11 +114,20 @@ pub(crate) fn arenas_beside(dir: &Path) -> Vec<u64> {
             for instance in Listing::of(&folder).instances() {
                 let slot = folder.join(instance.to_string());
                 let is_starting = || !slot.join(LEDGER_FILE).exists();
-                arenas.extend(grown_arena_bytes(&slot).or_else(|| is_starting().then_some(0)));
+                let bytes = grown_arena_bytes(&slot).or_else(|| is_starting().then_some(0));
+                arenas.extend(bytes.map(|bytes| (slot, bytes)));
             }
         }
     }
     arenas
+}
+
+/// Returns whether no running process owns the ring directory `slot`.
+pub(crate) fn is_abandoned(slot: &Path) -> bool {
+    let names = [SLOT_FILE, SPOOL_DIR_FILE].iter().find_map(|it| read_names(&slot.join(it)).ok());
+    // A probe would release the lock of another copy of the library in this process.
+    let is_owner_running = names.is_some_and(|(_, owner)| process::runs(&owner));
+    !is_owner_running && SlotLock::probe(slot).is_ok_and(|is_locked| !is_locked)
 }
 
 /// Returns what the arena of `slot` takes from the rings' budget, or `None` if it has no arena.
