@@ -298,6 +298,10 @@ impl RecordSource for Files {
         Some(self.control.unread())
     }
 
+    fn extra_linger(&self) -> Duration {
+        self.tailer.as_ref().map_or(Duration::ZERO, Tailer::extra_linger)
+    }
+
     fn may_sleep(&mut self) -> bool {
         !self.tailer.as_mut().is_some_and(Tailer::take_urgency)
     }

@@ -40,6 +40,9 @@ use crate::tools::sidecar::pause::Pause;
 /// How often files without a watch are polled, if they were written within `BUSY_TIME`.
 const BUSY_INTERVAL: Duration = Duration::from_millis(20);
 const BUSY_TIME: Duration = Duration::from_secs(2);
+/// Added to the linger of lines from files. They are read at each write, so the linger alone would
+/// make twice as many batches as polling does, each with its sync and its request.
+const EXTRA_LINGER: Duration = Duration::from_millis(30);
 /// How often files without write events are polled, and metrics are updated.
 const TICK_INTERVAL: Duration = Duration::from_secs(1);
 /// How often directories are scanned when no event requests it.
@@ -215,6 +218,11 @@ impl Tailer {
     /// Returns whether `drain` should follow without a sleep, before a truncation can intervene.
     pub(crate) fn take_urgency(&mut self) -> bool {
         mem::take(&mut self.is_urgent)
+    }
+
+    /// Returns how much longer than the linger the batcher's current slice may wait.
+    pub(crate) fn extra_linger(&self) -> Duration {
+        if self.advanced.is_empty() { Duration::ZERO } else { EXTRA_LINGER }
     }
 
     /// States a pause if this run leaves lines unread, or leaves a node that has not been drained.

@@ -204,3 +204,17 @@ fn a_write_wakes_the_thread_of_the_source() {
     std::thread::park_timeout(TIMEOUT);
     assert!(clock.moment().since(start) < TIMEOUT);
 }
+
+#[test]
+fn only_lines_from_files_lengthen_the_linger() {
+    let mut rig = following("first\n");
+    rig.append("app.log", "second\n");
+    rig.round(0);
+
+    let tailer = rig.tailer.as_mut().unwrap();
+    assert_eq!(tailer.extra_linger(), Duration::ZERO);
+    tailer.drain(&mut Batch(Vec::new(), Vec::new()), rig.now);
+    assert_eq!(tailer.extra_linger(), Duration::from_millis(30));
+    tailer.seal();
+    assert_eq!(tailer.extra_linger(), Duration::ZERO);
+}
