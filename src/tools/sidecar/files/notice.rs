@@ -81,8 +81,8 @@ impl fmt::Display for Notice {
                 write!(f, "lost the lines after offset {offset}: the archive is damaged: {cause}")
             }
             Self::Truncated => f.write_str(
-                "truncated; lines written just before that may be missing; to avoid this, rotate \
-                 by renaming, and redirect output with >> instead of >",
+                "truncated without a complete copy; lines written just before that may be missing; \
+                 to avoid this, rotate by renaming, and redirect output with >> instead of >",
             ),
             Self::Replaced => f.write_str(
                 "replaced by a file that starts with the same content; resuming at the checkpoint",

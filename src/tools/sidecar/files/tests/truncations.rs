@@ -27,7 +27,7 @@ fn is_reported(rig: &mut Rig) -> bool {
     let time = rig.now.wall;
     rig.run(12);
     let is_reported = is_doubted(rig, time);
-    let warning = "app.log: truncated; lines written just before that may be missing";
+    let warning = "app.log: truncated without a complete copy; lines written just before that";
     let warnings = rig.warnings.matches(warning).count();
     assert_eq!(warnings, usize::from(is_reported), "{}", rig.warnings);
     is_reported
