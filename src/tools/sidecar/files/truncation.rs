@@ -2,9 +2,10 @@
 //!
 //! Neither the file nor its copy can tell, and an event does not say whether it was a write or the
 //! truncation. However, the watcher counts the modifications since the file's end was last seen.
-//! One of them is the truncation, and new content explains a second. If there are more, or if they
-//! were not counted, lines may be missing.
+//! One of them is the truncation, and new content explains a second. It explains more only if it
+//! has exactly one line for each. Otherwise, or if they were not counted, lines may be missing.
 
+use std::cmp::Ordering;
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::path::Path;
@@ -14,6 +15,7 @@ use std::time::{Duration, UNIX_EPOCH};
 use crate::primitives::ids::Moment;
 use crate::sys::fs::file;
 use crate::sys::fs::file_id::FileId;
+use crate::tools::sidecar::files::contents::read_range;
 use crate::tools::sidecar::files::handles::Handles;
 use crate::tools::sidecar::files::table::Generation;
 use crate::tools::sidecar::files::watch::Watcher;
@@ -21,6 +23,8 @@ use crate::tools::sidecar::files::watch::Watcher;
 /// How long a truncated file is observed, unless it grows. A write is visible shortly before its
 /// event is queued, so the first count may be too low.
 const SETTLE_TIME: Duration = Duration::from_millis(20);
+/// The most new content whose lines are counted.
+const COUNTED_BYTES_MAX: u64 = 64 << 10;
 
 /// The truncations that are being observed.
 #[derive(Default)]
@@ -33,6 +37,8 @@ struct Truncation {
     found_at: Moment,
     /// The file's size when its modifications were first counted.
     first_size: Option<u64>,
+    /// Whether there were more modifications than the truncation and one write explain.
+    has_several_writes: bool,
 }
 
 enum Finding {
@@ -74,7 +80,8 @@ impl Truncations {
         }
 
         let path = known.saved.path.clone();
-        self.0.insert(id, Truncation { path, file, found_at: now, first_size: None });
+        let truncation = Truncation { path, file, found_at: now, first_size: None, has_several_writes: false };
+        self.0.insert(id, truncation);
     }
 
     /// Returns the paths of the logs that may have lost lines. `watch` must have taken its events
@@ -108,19 +115,34 @@ impl Truncation {
         };
 
         let first_size = *self.first_size.get_or_insert(size);
-        if size > first_size {
+        if size > first_size && !self.has_several_writes {
             // Further events may belong to the new writes.
             return Finding::Harmless;
         }
 
-        let explained = 1 + u32::from(first_size > 0);
-        if !(1..=explained).contains(&modifications) {
-            Finding::Harmful
-        } else if now.since(self.found_at) < SETTLE_TIME {
-            Finding::Undecided
-        } else {
-            Finding::Harmless
+        let Some(writes) = modifications.checked_sub(1) else { return Finding::Harmful };
+        let is_settled = now.since(self.found_at) >= SETTLE_TIME;
+        self.has_several_writes |= writes > u32::from(first_size > 0);
+        if !self.has_several_writes {
+            return if is_settled { Finding::Harmless } else { Finding::Undecided };
         }
+
+        match self.count_lines(size).map(|lines| lines.cmp(&(writes as usize))) {
+            None | Some(Ordering::Less) => Finding::Harmful,
+            // A line whose event is still to come could hide a lost write.
+            Some(_) if !is_settled => Finding::Undecided,
+            Some(Ordering::Equal) => Finding::Harmless,
+            // A program that writes several lines at once could have made fewer writes.
+            Some(Ordering::Greater) => Finding::Harmful,
+        }
+    }
+
+    /// Returns the number of complete lines in the file's first `size` bytes.
+    fn count_lines(&self, size: u64) -> Option<usize> {
+        let file = self.file.as_ref().filter(|_| size <= COUNTED_BYTES_MAX)?;
+        let mut content = Vec::new();
+        read_range(file, 0..size, &mut content).ok()?;
+        Some(content.iter().filter(|byte| **byte == b'\n').count())
     }
 }
 

@@ -100,6 +100,29 @@ fn writes_after_a_harmless_truncation_raise_no_doubt() {
 }
 
 #[test]
+fn several_writes_around_a_truncation_are_harmless_only_if_each_is_a_new_line() {
+    let cases = [
+        ("", ["a\n", "b\n", "c\n"], false),
+        ("unseen\n", ["a\n", "b\n", "c\n"], true),
+        ("unseen\n", ["a\nb\nc\n", "d\ne\nf\n", ""], true),
+    ];
+    for (unseen, writes, is_expected) in cases {
+        let mut rig = following("first\n");
+        rig.append("app.log", unseen);
+        truncate(&mut rig);
+        writes.iter().for_each(|text| rig.append("app.log", text));
+
+        assert_eq!(is_reported(&mut rig), is_expected, "{unseen:?} {writes:?}");
+        assert!(rig.shipped[1..].iter().eq(writes.concat().lines()));
+
+        truncate(&mut rig);
+        rig.warnings.clear();
+        rig.pauses.clear();
+        assert!(!is_reported(&mut rig), "the count has started again");
+    }
+}
+
+#[test]
 fn a_truncation_that_a_scan_finds_is_judged_too() {
     for unseen in ["", "unseen\n"] {
         let mut rig = following("first\n");
