@@ -688,7 +688,7 @@ impl Tailer {
         }
 
         let changes = self.take_events(now);
-        for path in self.truncations.judge(&mut self.watch, now.moment) {
+        for path in self.truncations.judge(&mut self.watch, &self.table, now.moment) {
             self.control.notify(&path, &Notice::Truncated);
         }
         self.poll_written(&changes, now);

@@ -3,7 +3,10 @@
 //! Neither the file nor its copy can tell, and an event does not say whether it was a write or the
 //! truncation. However, the watcher counts the modifications since the file's end was last seen.
 //! One of them is the truncation, and new content explains a second. It explains more only if it
-//! has exactly one line for each. Otherwise, or if they were not counted, lines may be missing.
+//! has exactly one line for each. Otherwise lines may be missing.
+//!
+//! The modifications of some files are not counted, and none are while the source is stopped. Such
+//! a truncation is trusted only if a copy shows that the file had been idle until just before it.
 
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
@@ -15,9 +18,11 @@ use std::time::{Duration, UNIX_EPOCH};
 use crate::primitives::ids::Moment;
 use crate::sys::fs::file;
 use crate::sys::fs::file_id::FileId;
+use crate::tools::sidecar::files::SECOND;
+use crate::tools::sidecar::files::checkpoint::{Checkpoint, Stamp};
 use crate::tools::sidecar::files::contents::read_range;
 use crate::tools::sidecar::files::handles::Handles;
-use crate::tools::sidecar::files::table::Generation;
+use crate::tools::sidecar::files::table::{Generation, Table};
 use crate::tools::sidecar::files::watch::Watcher;
 
 /// How long a truncated file is observed, unless it grows. A write is visible shortly before its
@@ -25,13 +30,21 @@ use crate::tools::sidecar::files::watch::Watcher;
 const SETTLE_TIME: Duration = Duration::from_millis(20);
 /// The most new content whose lines are counted.
 const COUNTED_BYTES_MAX: u64 = 64 << 10;
+/// A file was idle if its copy is this many nanoseconds newer than its last write.
+const IDLE_TIME_MIN: u64 = SECOND / 2;
+/// That time must also be this many times as long as the time from the copy to the truncation, in
+/// which a write would be lost.
+const IDLE_FACTOR: u64 = 20;
 
 /// The truncations that are being observed.
 #[derive(Default)]
 pub(super) struct Truncations(BTreeMap<FileId, Truncation>);
 
 struct Truncation {
-    path: Arc<Path>,
+    /// What was known of the file before.
+    before: Checkpoint,
+    /// The file's modification time when it was found, which is not before the truncation.
+    modified: Option<u64>,
     /// `None` if it cannot be opened.
     file: Option<Arc<File>>,
     found_at: Moment,
@@ -79,21 +92,38 @@ impl Truncations {
             file::wait_for_truncation(file);
         }
 
-        let path = known.saved.path.clone();
-        let truncation = Truncation { path, file, found_at: now, first_size: None, has_several_writes: false };
+        let metadata = file.as_ref().and_then(|file| file.metadata().ok());
+        let truncation = Truncation {
+            before: known.saved.clone(),
+            modified: metadata.map(|metadata| Stamp::of(&metadata).modified),
+            file,
+            found_at: now,
+            first_size: None,
+            has_several_writes: false,
+        };
         self.0.insert(id, truncation);
     }
 
     /// Returns the paths of the logs that may have lost lines. `watch` must have taken its events
     /// since the last call of [`Truncations::add`].
-    pub(super) fn judge(&mut self, watch: &mut Watcher, now: Moment) -> Vec<Arc<Path>> {
+    pub(super) fn judge(
+        &mut self,
+        watch: &mut Watcher,
+        table: &Table,
+        now: Moment,
+    ) -> Vec<Arc<Path>> {
         let mut harmful = Vec::new();
         self.0.retain(|id, truncation| {
             let metadata = truncation.file.as_ref().and_then(|file| file.metadata().ok());
             let size = metadata.map(|metadata| metadata.len());
-            match truncation.examine(size, watch.modifications(*id), now) {
+            let finding = match (size, watch.modifications(*id)) {
+                (Some(size), Some(modifications)) => truncation.examine(size, modifications, now),
+                (None, Some(_)) => Finding::Harmful,
+                (_, None) => truncation.examine_copy(table),
+            };
+            match finding {
                 Finding::Undecided => return true,
-                Finding::Harmful => harmful.push(truncation.path.clone()),
+                Finding::Harmful => harmful.push(truncation.before.path.clone()),
                 Finding::Harmless => {}
             }
 
@@ -109,11 +139,7 @@ impl Truncations {
 
 impl Truncation {
     /// `size` must have been read after `modifications` were counted.
-    fn examine(&mut self, size: Option<u64>, modifications: Option<u32>, now: Moment) -> Finding {
-        let (Some(size), Some(modifications)) = (size, modifications) else {
-            return Finding::Harmful;
-        };
-
+    fn examine(&mut self, size: u64, modifications: u32, now: Moment) -> Finding {
         let first_size = *self.first_size.get_or_insert(size);
         if size > first_size && !self.has_several_writes {
             // Further events may belong to the new writes.
@@ -135,6 +161,23 @@ impl Truncation {
             // A program that writes several lines at once could have made fewer writes.
             Some(Ordering::Greater) => Finding::Harmful,
         }
+    }
+
+    /// Judges by the copy to which the first scan after the truncation has moved the content.
+    fn examine_copy(&self, table: &Table) -> Finding {
+        let known = table.get(self.before.number).filter(|known| known.location.is_some());
+        let Some(copy) = known else { return Finding::Harmful };
+        if copy.is_truncated {
+            return Finding::Undecided;
+        }
+
+        let is_unchanged = copy.is_rotated && copy.saved.end.offset == self.before.end.offset;
+        let copied = copy.saved.stamp.modified;
+        let idle = copied.saturating_sub(self.before.stamp.modified);
+        let gap = self.modified.and_then(|modified| modified.checked_sub(copied));
+        let was_idle = idle >= IDLE_TIME_MIN && gap.is_some_and(|gap| gap <= idle / IDLE_FACTOR);
+
+        if is_unchanged && was_idle { Finding::Harmless } else { Finding::Harmful }
     }
 
     /// Returns the number of complete lines in the file's first `size` bytes.

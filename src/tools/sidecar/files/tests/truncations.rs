@@ -187,19 +187,42 @@ fn of_many_files_those_written_last_are_counted() {
 }
 
 #[test]
-fn a_truncation_while_the_source_is_stopped_is_a_pause() {
-    let mut rig = Rig::new("*.log", "");
-    // The time at which a file was created cannot be virtual.
-    rig.now.wall = SystemTime::UNIX_EPOCH.elapsed().unwrap().as_nanos() as u64 + 60 * SECOND;
-    rig.append("app.log", "first\n");
-    rig.start();
-    rig.run(3);
-    rig.kill();
+fn a_truncation_while_the_source_is_stopped_is_a_pause_unless_a_copy_shows_an_idle_file() {
+    // A line before the copy, whether there is a copy, and the milliseconds to the truncation.
+    let cases = [("", true, 10), ("second\n", true, 10), ("", true, 1_000), ("", false, 10)];
+    for (index, (line, has_copy, gap)) in cases.into_iter().enumerate() {
+        let mut rig = Rig::new("*.log", "");
+        // The time at which a file was created cannot be virtual.
+        rig.now.wall = SystemTime::UNIX_EPOCH.elapsed().unwrap().as_nanos() as u64 + 60 * SECOND;
+        rig.append("app.log", "first\n");
+        rig.start();
+        rig.run(3);
+        rig.kill();
 
-    copy(&mut rig);
-    truncate(&mut rig);
-    rig.start();
-    assert!(is_reported(&mut rig));
+        if !line.is_empty() {
+            rig.append("app.log", line);
+        }
+        if has_copy {
+            copy(&mut rig);
+        }
+        rig.pass(gap);
+        truncate(&mut rig);
+        rig.start();
+        assert_eq!(is_reported(&mut rig), index > 0, "{line:?} {has_copy} {gap}");
+    }
+}
+
+#[test]
+fn a_fast_file_may_be_copied_and_truncated_once_it_is_idle() {
+    for (millis, is_idle) in [(200, false), (1_000, true)] {
+        let mut rig = following("first\n");
+        burst(&mut rig);
+        (0..millis / 25).for_each(|_| rig.round(25));
+
+        copy(&mut rig);
+        truncate(&mut rig);
+        assert_eq!(is_reported(&mut rig), !is_idle);
+    }
 }
 
 #[test]
@@ -207,6 +230,7 @@ fn a_newer_file_with_the_same_inode_is_no_truncation() {
     // The virtual time is long before the file's creation.
     let mut rig = following("first\n");
     rig.kill();
+    rig.append("app.log", "second\n");
     copy(&mut rig);
     truncate(&mut rig);
     rig.start();
