@@ -3,6 +3,8 @@
 //
 //	collector filelog RECEIVER_JSON EXPORTER_JSON   filelog receiver to otlphttp exporter
 //	collector otlp RECEIVER_JSON                    OTLP receiver; prints each request as OTLP/JSON
+//	collector gateway RECEIVER_JSON EXPORTER_JSON STORAGE_JSON
+//	    OTLP receiver to otlphttp exporter, whose queue may name the extension file_storage
 package main
 
 import (
@@ -12,6 +14,7 @@ import (
 	"log"
 	"os"
 
+	"github.com/open-telemetry/opentelemetry-collector-contrib/extension/storage/filestorage"
 	"github.com/open-telemetry/opentelemetry-collector-contrib/receiver/filelogreceiver"
 	"go.opentelemetry.io/collector/component"
 	"go.opentelemetry.io/collector/component/componenttest"
@@ -19,6 +22,7 @@ import (
 	"go.opentelemetry.io/collector/consumer"
 	"go.opentelemetry.io/collector/exporter/exportertest"
 	"go.opentelemetry.io/collector/exporter/otlphttpexporter"
+	"go.opentelemetry.io/collector/extension/extensiontest"
 	"go.opentelemetry.io/collector/pdata/plog"
 	"go.opentelemetry.io/collector/receiver"
 	"go.opentelemetry.io/collector/receiver/otlpreceiver"
@@ -39,12 +43,26 @@ func configure(factory component.Factory, text string) component.Config {
 	return config
 }
 
-func startExporter(config string) consumer.Logs {
+// extensions is a component.Host.
+type extensions map[component.ID]component.Component
+
+func (host extensions) GetExtensions() map[component.ID]component.Component { return host }
+
+func startStorage(config string) extensions {
+	factory := filestorage.NewFactory()
+	settings := extensiontest.NewNopSettings(factory.Type())
+	storage, err := factory.Create(context.Background(), settings, configure(factory, config))
+	check(err)
+	check(storage.Start(context.Background(), componenttest.NewNopHost()))
+	return extensions{component.NewID(factory.Type()): storage}
+}
+
+func startExporter(config string, host extensions) consumer.Logs {
 	factory := otlphttpexporter.NewFactory()
 	settings := exportertest.NewNopSettings(factory.Type())
 	exporter, err := factory.CreateLogs(context.Background(), settings, configure(factory, config))
 	check(err)
-	check(exporter.Start(context.Background(), componenttest.NewNopHost()))
+	check(exporter.Start(context.Background(), host))
 	return exporter
 }
 
@@ -69,10 +87,12 @@ func run(factory receiver.Factory, config string, next consumer.Logs) {
 func main() {
 	switch args := os.Args[1:]; {
 	case len(args) == 3 && args[0] == "filelog":
-		run(filelogreceiver.NewFactory(), args[1], startExporter(args[2]))
+		run(filelogreceiver.NewFactory(), args[1], startExporter(args[2], nil))
 	case len(args) == 2 && args[0] == "otlp":
 		run(otlpreceiver.NewFactory(), args[1], printer())
+	case len(args) == 4 && args[0] == "gateway":
+		run(otlpreceiver.NewFactory(), args[1], startExporter(args[2], startStorage(args[3])))
 	default:
-		log.Fatal("usage: collector filelog RECEIVER_JSON EXPORTER_JSON | collector otlp RECEIVER_JSON")
+		log.Fatal("see the top of main.go for the arguments")
 	}
 }

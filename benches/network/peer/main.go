@@ -1,9 +1,10 @@
-// The peers of benches/network/run.py.
+// The peers of benches/network/run.py and benches/relay/run.py.
 //
 //	network produce BOOTSTRAP CORPUS TOPIC TOPICS KEYS COUNT RATE [CA_FILE]   franz-go, as load.c
 //	network verify BOOTSTRAP TOPIC COUNT    reads numbered records back
 //	network link PORT...                    delay proxies in front of these local ports
 //	network sink                            an HTTP and a syslog server that discard their input
+//	network pods ...                        the clients of benches/relay: see pods.go
 package main
 
 import (
@@ -14,10 +15,10 @@ import (
 
 func main() {
 	commands := map[string]func([]string){
-		"produce": produce, "verify": verify, "link": serveLink, "sink": serveSinks,
+		"produce": produce, "verify": verify, "link": serveLink, "sink": serveSinks, "pods": pods,
 	}
 	if len(os.Args) < 2 || commands[os.Args[1]] == nil {
-		log.Fatal("usage: network produce|verify|link|sink ...")
+		log.Fatal("usage: network produce|verify|link|sink|pods ...")
 	}
 	commands[os.Args[1]](os.Args[2:])
 }
