@@ -16,8 +16,8 @@ use crate::storage::slots::listing::Listing;
 use crate::storage::spool::BLOCK_BYTES;
 use crate::storage::spool::ledger::LEDGER_FILE;
 use crate::sys::fs::file::{self, FileSystem};
-use crate::sys::fs::owner::DEFAULT_DIR_PREFIX;
 use crate::sys::fs::lock::SlotLock;
+use crate::sys::fs::owner::DEFAULT_DIR_PREFIX;
 use crate::sys::process;
 
 /// The most entries of a volume that a starting client examines. They may be the application's.
