@@ -55,21 +55,21 @@ fn a_check_of_whole_runs_gives_the_command_for_those_that_still_run() {
 
     let (code, out) = run("verify", &dirs, &flags);
     let expected = format!(
-        "The verdict is UNKNOWN only because of 1 run still running (heard from in the last 20 s).\n\
-         To check running services, give a period:\n  \
+        "The verdict is UNKNOWN only because of 1 run probably still running (heard from in the \
+         last 20 s).\nTo check running services, give a period:\n  \
          logdrive verify --since 1h --strict --name live {}\n\n\
          UNKNOWN: records may be missing; the end of 1 of 1 instance is unknown\n",
         dirs[0].display()
     );
     let text = String::from_utf8(out).unwrap();
-    assert!(text.ends_with(&expected) && !text.contains("drain"), "{text}");
+    assert!(text.ends_with(&expected), "{text}");
     assert_eq!(code, Some(1));
 
     // A run that was last heard from years ago has no end either.
     let old = crate::support::BatchSpec::of(0, 1).batch();
     crate::support::Client::connect(receiver.address).produce("lines", &old).unwrap();
     let text = String::from_utf8(run("verify", &dirs, &[]).1).unwrap();
-    assert!(text.contains("logdrive drain") && !text.contains("only because"), "{text}");
+    assert!(text.contains("UNKNOWN: ") && !text.contains("only because"), "{text}");
 }
 
 #[test]

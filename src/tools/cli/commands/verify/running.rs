@@ -30,8 +30,8 @@ pub(super) fn advice(findings: &Findings, arguments: &Arguments, now_ms: i64) ->
     let runs = counted(findings.totals.silent(), "run");
     let seconds = SILENCE_MS_MAX / 1000;
     Some(format!(
-        "The verdict is UNKNOWN only because of {runs} still running (heard from in the last \
-         {seconds} s).\nTo check running services, give a period:\n  {}",
+        "The verdict is UNKNOWN only because of {runs} probably still running (heard from in the \
+         last {seconds} s).\nTo check running services, give a period:\n  {}",
         command(arguments)
     ))
 }

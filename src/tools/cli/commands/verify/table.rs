@@ -29,7 +29,7 @@ const FIRST_NUMBER: usize = 5;
 /// One instance, or the complete instances of one name.
 type Group<'a> = Vec<(&'a InstanceAccount, &'a Profile)>;
 
-/// `advice` takes the place of that for each service.
+/// `advice` is shown last before the verdict.
 pub(super) fn text(findings: &Findings, advice: Option<String>) -> Result<String, fmt::Error> {
     let mut out = String::new();
     let account = &findings.account;
@@ -57,13 +57,10 @@ pub(super) fn text(findings: &Findings, advice: Option<String>) -> Result<String
     list_damage(&mut out, "torn end (never acknowledged)", &account.torn)?;
     list_damage(&mut out, "set aside", &account.set_aside)?;
 
-    match advice {
-        Some(advice) => writeln!(out, "\n{advice}")?,
-        None => write_faults(&mut out, findings)?,
-    }
+    write_faults(&mut out, findings)?;
     write_ended_services(&mut out, findings)?;
-    for limit in limits::of(findings) {
-        writeln!(out, "\n{limit}")?;
+    for paragraph in limits::of(findings).into_iter().chain(advice) {
+        writeln!(out, "\n{paragraph}")?;
     }
 
     if let Some(verdict) = summary::line(findings) {
