@@ -15,6 +15,7 @@ from collections.abc import Callable
 from logging import CRITICAL, Logger, root
 
 from logdrive import _observing, _roles, _temporary, _warnings
+from logdrive._types import DeliveryWarning
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -141,7 +142,7 @@ def _report(problems: dict[str, str]) -> None:
         _reported.add(kind)
         # Not by `warnings`, which can raise, or lead to the log that is not sent.
         text = f"logdrive: {problems[kind]}; use logdrive.follow(url) in place of the handler"
-        if not _warnings.is_filtered(_warnings.DeliveryWarning(text), __name__):
+        if not _warnings.is_filtered(DeliveryWarning(text), __name__):
             _warnings.write_to_real_stderr(text)
 
 
