@@ -34,6 +34,11 @@ pub(in crate::pipeline) fn offered_wait(settings: &Settings) -> Duration {
     waits.min().unwrap_or_default()
 }
 
+/// Returns whether a descendant has ended in the belief that this process delivers its records.
+pub(in crate::pipeline) fn is_relied_on(settings: &Settings) -> bool {
+    has_relatives(settings) && SlotDirs::of(settings).scan_quota().has_slot_left_to_heir()
+}
+
 /// Only a process itself can put its lines in order with its other output. A command has its own
 /// rules for its end.
 fn has_relatives(settings: &Settings) -> bool {

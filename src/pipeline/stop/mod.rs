@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use crate::pipeline::batcher::Batcher;
 use crate::pipeline::branch::Branch;
-use crate::pipeline::recovery::{survey, wait};
+use crate::pipeline::recovery::{heir, survey, wait};
 use crate::pipeline::sender::Sender;
 use crate::pipeline::shared::own_end;
 use crate::pipeline::shared::spool_handle::SpoolHandle;
@@ -193,8 +193,12 @@ impl Stopping {
             }
 
             let shared = &destination.telemetry.shared;
-            if awaits_recovery {
-                wait::for_orphans_at_end(shared, rest(), &mut || true);
+            let has_orphans =
+                awaits_recovery && !wait::for_orphans_at_end(shared, rest(), &mut || true);
+            // No other result shows that the records of such a descendant are undelivered.
+            if has_orphans && heir::is_relied_on(&shared.settings) {
+                destination.is_resolved = false;
+                continue;
             }
 
             // Losses during the flush and the recovery are reported in new records. If the orphans
@@ -292,6 +296,10 @@ impl StoppingDestination {
 
         let has_untold = ends::note_untold(shared, end.as_ref(), &mut own.slot);
         let has_records = runs && (own.writer.is_none() || !own.reader.is_drained());
+        if has_records && shared.mailbox.has_heir() {
+            own.slot.note_left_to_heir();
+        }
+
         let must_stay = has_untold || shared.mailbox.losses().journal.has_unreported();
         if let Some(marker_writer) = marker_writer {
             marker_writer.on_close(&mut own.slot, must_stay, has_records);

@@ -135,10 +135,21 @@ impl Inventory {
 
     /// Returns whether a descendant of this process has left a slot that no other has taken over.
     pub(crate) fn has_inherited_slot(&self) -> bool {
+        self.inherited().next().is_some()
+    }
+
+    /// Like [`Inventory::has_inherited_slot`], but only for descendants that have stopped waiting
+    /// because they rely on an heir.
+    pub(crate) fn has_slot_left_to_heir(&self) -> bool {
+        self.inherited().any(|slot| slot.slot_notes().is_left_to_heir)
+    }
+
+    fn inherited(&self) -> impl Iterator<Item = &Entry> {
         let own = process::token();
-        let is_left = |slot: &&Entry| !slot.is_locked() || slot.owner() == Some(&own);
-        let mut left = self.at_home().filter(is_left);
-        left.any(|slot| slot.slot_notes().ancestors.contains(&own) && self.is_ours(slot))
+        self.at_home().filter(move |slot| {
+            let is_left = !slot.is_locked() || slot.owner() == Some(&own);
+            is_left && slot.slot_notes().ancestors.contains(&own) && self.is_ours(slot)
+        })
     }
 
     /// Lists the orphans by location and instance, except those that are the concern of another
