@@ -105,6 +105,25 @@ fn killed_receivers_keep_what_they_acknowledged() {
     assert_same_lines(&cat_lines(&dirs), &expected(count));
 }
 
+#[test]
+fn the_hosts_of_the_url_get_records_only_if_the_host_file_is_unreadable() {
+    let env = TestEnv::new();
+    let [in_url, listed] = [(); 2].map(|()| ScriptedReceiver::start(&[], 0));
+    let file = env.file("hosts");
+    let options = format!("discovery=file&discovery.file={}&linger=0ms", file.display());
+    let run = || {
+        let client = env.client(&[in_url.address], &options);
+        client.log(Severity::Info, "a short job").unwrap();
+        client.close(wait::TIMEOUT).unwrap();
+    };
+
+    run();
+    fs::write(&file, format!("{}\n", listed.address)).unwrap();
+    (0..20).for_each(|_| run());
+
+    assert_eq!((in_url.stored().len(), listed.stored().len()), (1, 20));
+}
+
 /// After a cluster moves, its old bootstrap hosts are being retried when discovery returns new
 /// ones, which take over their indices.
 #[test]

@@ -235,6 +235,28 @@ fn a_later_srv_priority_replaces_a_full_receiver_and_readers_read_it() {
 }
 
 #[test]
+fn silent_srv_priorities_are_left_before_the_connect_timeout() {
+    let fleet = Fleet::start();
+    let _name_server = fleet.serve_srv(&[(0, 10), (1, 20), (2, 30)]);
+    fleet.namespace.black_hole(address(0));
+    fleet.namespace.black_hole(address(1));
+
+    fleet.ship(&fleet.env.url(&[SERVICE], "discovery=srv&connect.timeout=5m"), "line");
+    assert_eq!(fleet.stored(2), "line");
+}
+
+#[test]
+fn an_unused_srv_priority_adds_no_lane() {
+    let fleet = Fleet::without_receivers();
+    let _name_server = fleet.serve_srv(&[(0, 10), (1, 20)]);
+    let preferred = fleet.receiver(0, &[]);
+
+    fleet.ship(&fleet.env.url(&[SERVICE], "discovery=srv&lanes=1"), "line");
+    let (_, summary) = preferred.terminate();
+    assert!(summary.contains("over 1 connections"), "{summary}");
+}
+
+#[test]
 fn a_single_lane_leaves_a_frozen_srv_priority_and_returns_to_it() {
     let fleet = Fleet::start();
     let _name_server = fleet.serve_srv(&[(0, 10), (1, 20), (2, 20)]);

@@ -66,6 +66,7 @@ struct State {
     failures: u64,
     /// Why the latest fetch has failed, or what it has skipped.
     last_failure: Option<String>,
+    has_fetched: bool,
     has_failed: bool,
     is_stopped: bool,
 }
@@ -73,6 +74,7 @@ struct State {
 #[derive(Default)]
 struct DiscoveryState {
     state: Mutex<State>,
+    fetched: Condvar,
     stopped: Condvar,
 }
 
@@ -95,6 +97,12 @@ impl Discovery {
             poll_source(&state, source, interval, &waker);
         })?;
         Ok(Self { shared })
+    }
+
+    /// Waits at most for `timeout` until the first fetch has succeeded or failed.
+    pub(crate) fn await_first_fetch(&self, timeout: Duration) {
+        let state = self.shared.state.lock();
+        drop(self.shared.fetched.wait_timeout_while(state, timeout, |state| !state.has_fetched));
     }
 
     /// Returns the server list if it has changed since the last call.
@@ -136,6 +144,9 @@ fn poll_source(
         let answer = source.hosts();
 
         let mut state = shared.state.lock();
+        state.has_fetched = true;
+        shared.fetched.notify_all();
+
         state.has_failed = answer.is_err();
         state.last_failure = match &answer {
             Ok(listing) => listing.warning(),

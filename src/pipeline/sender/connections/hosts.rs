@@ -3,6 +3,8 @@
 //! A host keeps its ID for as long as it is listed, so a changed list does not disturb the
 //! connections to unchanged hosts.
 
+use std::time::Duration;
+
 use crate::config::{Discovery, Settings};
 #[cfg(feature = "srv")]
 use crate::outputs::transport::discovery::SrvSource;
@@ -13,6 +15,12 @@ use crate::outputs::transport::{Waker, discovery};
 use crate::pipeline::sender::connections::load_balancer;
 use crate::primitives::ids::EndpointId;
 use crate::primitives::sort;
+
+/// The time for a connection while discovery has a later priority to try. A program's exit waits
+/// for two seconds, and each run begins with the first priority.
+const PREFERRED_CONNECT_TIME: Duration = Duration::from_secs(1);
+/// How long the start waits for a host file, which may be on a disk that hangs.
+const FILE_WAIT: Duration = Duration::from_secs(1);
 
 /// The primary and standby hosts.
 pub(crate) struct Hosts {
@@ -84,6 +92,17 @@ impl Hosts {
         self.promoted > 0
     }
 
+    /// Whether failback needs a lane of its own, to retry a primary while another serves a standby.
+    pub(crate) fn needs_second_lane(&self) -> bool {
+        self.is_on_standby() || self.all().any(is_of_option)
+    }
+
+    /// Returns how long a connection may take, if that differs from `connect.timeout`.
+    pub(crate) fn connect_time_max(&self) -> Option<Duration> {
+        let next = self.groups.get(self.promoted + 1)?.first()?;
+        (!is_of_option(next)).then_some(PREFERRED_CONNECT_TIME)
+    }
+
     /// Returns all hosts in priority order, including the standbys that are not in use.
     pub(crate) fn all(&self) -> impl Iterator<Item = &load_balancer::Endpoint> {
         self.groups.iter().flatten()
@@ -104,6 +123,15 @@ impl Hosts {
         }
     }
 
+    /// Waits for the first attempt to read a host file. The URL's hosts apply only if that fails.
+    pub(crate) fn await_file(&self, settings: &Settings) {
+        if let Some(discovery) = &self.discovery
+            && settings.transport.discovery == Discovery::File
+        {
+            discovery.await_first_fetch(FILE_WAIT);
+        }
+    }
+
     /// Applies the latest discovery result. Returns whether there was one.
     pub(crate) fn update(&mut self) -> bool {
         let found = self.discovery.as_ref().and_then(discovery::Discovery::take);
@@ -116,7 +144,6 @@ impl Hosts {
 
     /// Replaces all hosts but those of the `standby` option. `listed` has at least one group.
     fn replace_listed(&mut self, listed: Vec<discovery::Hosts>) {
-        let is_of_option = |host: &load_balancer::Endpoint| host.id >= host_endpoint(FIRST_STANDBY);
         let (standby, mut kept): (Vec<_>, Vec<_>) = self.all().cloned().partition(is_of_option);
         kept.retain(|known| listed.iter().flatten().any(|host| is_same(known, host)));
 
@@ -202,6 +229,10 @@ pub(crate) fn broker_endpoint(id: i32) -> EndpointId {
 /// Whether the endpoint comes from the URL or discovery, rather than from cluster metadata.
 pub(crate) fn is_host(endpoint: EndpointId) -> bool {
     endpoint.0 & HOST != 0
+}
+
+fn is_of_option(host: &load_balancer::Endpoint) -> bool {
+    host.id >= host_endpoint(FIRST_STANDBY)
 }
 
 fn is_same(endpoint: &load_balancer::Endpoint, (host, port): &(String, u16)) -> bool {
