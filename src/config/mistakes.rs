@@ -29,6 +29,11 @@ pub(super) fn find(config: &Config) -> Vec<String> {
         }
     }
 
+    let transport = &config.groups.transport;
+    if transport.discovery_file.is_some() && value(config, "discovery").is_empty() {
+        warnings.push("discovery.file has no effect without discovery=file".to_owned());
+    }
+
     warnings.extend(value(config, "level").split(',').filter_map(level_as_name));
     warnings.extend(misseparated_names(value(config, "redact")));
     for option in ["state.dir", "spool.dir", "ring.dir"] {
@@ -192,6 +197,7 @@ mod tests {
             ("stdout://?level=$LOG_LEVEL", "the variable's value"),
             ("stdout://?redact=pin,password;token", "`password;token` counts as one name"),
             ("kafka://b/t?spool.dir=~/spool", "`~/spool` is used literally"),
+            ("kafka://b/t?discovery.file=/secret", "without discovery=file"),
             ("file:///a.log&name=secret", "start them with `?`"),
             ("file:///a-{date}.log", "`/a-{date}.log`; for dated files"),
             ("file:///a-%25Y%25m.log", "rotate.pattern"),
