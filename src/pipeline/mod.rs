@@ -85,6 +85,7 @@ mod predecessor;
 mod preparation;
 mod recovery;
 pub(crate) mod relay;
+pub(crate) mod relay_warnings;
 mod sender;
 mod shared;
 pub(crate) mod stop;

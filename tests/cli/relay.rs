@@ -15,7 +15,7 @@ use crate::support::scripted::{
     INVALID_RECORD, MISSING_TOPIC, REQUEST_TIMED_OUT, ScriptedReceiver,
 };
 use crate::support::test_env::{TestEnv, assert_same_lines, cat_lines, verify};
-use crate::support::{BatchSpec, Client, ReceiverProcess, reserved_address, wait};
+use crate::support::{BatchSpec, Client, ReceiverProcess, process, reserved_address, wait};
 
 /// Options that make producers block instead of dropping records.
 const BLOCKING_OPTIONS: &str = "batch.bytes=8KiB&linger=2ms&ring.full=block&ring.full_deadline=1m\
@@ -461,4 +461,79 @@ fn rejected_unsplittable_batch_becomes_a_dead_letter() {
     let instance = std::fs::read_dir(letters.unwrap()).unwrap().flatten().next().unwrap().path();
     let lines: Vec<Vec<u8>> = (0..10).map(|n| spec.value(n).into_bytes()).collect();
     assert_same_lines(&cat_lines(&[instance]), &lines);
+}
+
+const STORED: [&str; 2] = ["--forward-ack", "stored"];
+
+/// Has the relay acknowledge a batch, and returns the text of one of its records.
+fn store_batch(chain: &Chain, producer_id: i64) -> Vec<u8> {
+    let spec = BatchSpec { producer_id, instance: producer_id as u8, ..BatchSpec::of(0, 10) };
+    assert_eq!(Client::connect(chain.relay).produce("lines", &spec.batch()).unwrap().0, 0);
+    spec.value(4).into_bytes()
+}
+
+#[test]
+fn a_relay_recreates_its_deleted_spool() {
+    let chain = Chain::new();
+    let dir = chain.env.file("relay");
+    let mut relay = chain.start_relay_with("spool.sync=batch", &STORED);
+    let text = store_batch(&chain, 1);
+
+    std::fs::rename(&dir, chain.env.file("moved")).unwrap();
+    relay.await_warning("was removed or moved away");
+    let is_segment = |path: &Path| path.extension().is_some_and(|it| it == "seg");
+    wait::until("the batch is in a segment again", || {
+        let files = files_below(&dir);
+        files.iter().any(|(path, bytes)| is_segment(path) && position_in(bytes, &text).is_some())
+    });
+    store_batch(&chain, 2);
+    relay.kill();
+
+    let _last = chain.start_last();
+    let _successor = chain.start_relay(&STORED);
+    wait::until("both batches are forwarded", || cat_lines(&[chain.dir()]).len() == 20);
+}
+
+#[test]
+fn a_relay_acknowledges_nothing_while_it_cannot_recreate_its_spool() {
+    let chain = Chain::new();
+    let dir = chain.env.file("relay");
+    let mut relay = chain.start_relay(&STORED);
+    store_batch(&chain, 1);
+
+    // A file in its place keeps even root from creating the directory.
+    process::signal(relay.id(), "STOP");
+    std::fs::remove_dir_all(&dir).unwrap();
+    std::fs::write(&dir, "").unwrap();
+    process::signal(relay.id(), "CONT");
+    relay.await_warning("cannot write the spool");
+
+    let batch = BatchSpec { producer_id: 2, ..BatchSpec::of(0, 10) }.batch();
+    let (code, _) = Client::connect(chain.relay).produce("lines", &batch).unwrap();
+    assert_eq!(code, 56, "KAFKA_STORAGE_ERROR");
+}
+
+#[test]
+fn a_relay_warns_of_a_backlog_for_its_former_next_hop() {
+    let mut chain = Chain::new();
+    let relay = chain.start_relay(&STORED);
+    store_batch(&chain, 1);
+    relay.kill();
+
+    let former = std::mem::replace(&mut chain.last, reserved_address());
+    let warning = format!(
+        "left 10 records in the spool for receivers://{former}, which this run does not deliver; to"
+    );
+    chain.start_relay(&STORED).await_warning(&warning);
+}
+
+#[test]
+fn a_relay_warns_of_acknowledged_records_that_are_damaged() {
+    let chain = Chain::new();
+    let mut relay = chain.start_relay(&STORED);
+    let text = store_batch(&chain, 1);
+    assert!(damage(&chain.env.file("relay"), &text));
+
+    let _last = chain.start_last();
+    relay.await_warning("10 records");
 }

@@ -99,6 +99,22 @@ impl ReceiverProcess {
         self.child.id()
     }
 
+    /// Reads standard error until a line has `text`.
+    pub fn await_warning(&mut self, text: &str) {
+        let stderr = BufReader::new(self.child.stderr.take().unwrap());
+        let (sender, lines) = std::sync::mpsc::channel();
+        // It keeps reading afterwards, so that the receiver's writes succeed.
+        let read =
+            move || stderr.lines().map_while(Result::ok).for_each(|it| drop(sender.send(it)));
+        std::thread::Builder::new().spawn(read).unwrap();
+
+        let mut seen = String::new();
+        while !seen.contains(text) {
+            let Ok(line) = lines.recv_timeout(wait::TIMEOUT) else { panic!("{text:?}: {seen}") };
+            seen += &line;
+        }
+    }
+
     /// Sends SIGKILL and waits for the exit.
     pub fn kill(mut self) {
         self.child.kill().unwrap();

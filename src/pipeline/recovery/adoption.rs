@@ -79,7 +79,6 @@ pub(crate) struct Adoption {
     pointer: Option<pointers::PointerWriter>,
     /// `None` on a local disk, and after its warning.
     takeover_watch: Option<TakeoverWatch>,
-    /// `None` in a relay.
     warnings: Option<Arc<Warnings>>,
 }
 

@@ -432,7 +432,10 @@ impl<'a> Survey<'a> {
             }
             Some(_) | None => "an earlier run".to_owned(),
         };
-        let is_volatile = count > 0 && slot.spool_dir == slot.ring_dir && !slot.notes.is_persistent;
+        // A relay stores no settings, and has no rings to keep apart from its spool.
+        let is_of_relay = slot.notes.url.is_some() && slot.notes.settings.is_none();
+        let is_in_ring_dir = slot.spool_dir == slot.ring_dir && !is_of_relay;
+        let is_volatile = count > 0 && is_in_ring_dir && !slot.notes.is_persistent;
         let reboot = if is_volatile { REBOOT_ERASES } else { "" };
 
         let message = format!(

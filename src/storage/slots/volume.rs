@@ -23,10 +23,18 @@ pub(crate) const SEPARATE_LOCKS_ADVICE: &str = "without shared locks, replicas l
 pub(crate) fn missing_volume(settings: &Settings) -> Option<String> {
     let dir = settings.ring.state_dir.as_deref()?;
     let is_used = settings.has_rings_in_state_dir() || settings.spool.dir.as_deref() == Some(dir);
+    // Lines for a file or the console do not wait.
+    let has_server = settings.all_destinations().any(|it| it.local.place.is_none());
 
-    (is_used && is_on_container_root(dir)).then(|| {
+    if is_used && has_server { describe_missing("state.dir=", dir) } else { None }
+}
+
+/// Returns a warning if `dir` is on a container's own root file system. It begins with `prefix`.
+pub(crate) fn describe_missing(prefix: &str, dir: &Path) -> Option<String> {
+    let absolute = std::path::absolute(dir).ok()?;
+    is_on_container_root(&absolute).then(|| {
         format!(
-            "state.dir={} is on the container's own root file system, so waiting records are lost \
+            "{prefix}{} is on the container's own root file system, so waiting records are lost \
              when the container is replaced; mount a volume there",
             dir.display()
         )
