@@ -371,6 +371,18 @@ fn the_client_and_the_commands_name_the_user_of_a_backlog() {
 }
 
 #[test]
+fn run_and_doctor_name_the_user_whose_directory_has_the_name() {
+    let pod = Pod::new();
+    pod.leave_backlog(OTHER);
+    let _receiver = pod.receive();
+
+    let cause = format!("{}/shop belongs to user {OTHER}", text(&pod.volume));
+    assert!(pod.serve(USER).contains(&cause));
+    let doctor = pod.logdrive(USER, &["doctor", &format!("{}&name=shop", pod.url())]);
+    assert!(doctor.code == Some(1) && doctor.text.contains(&cause), "{doctor:?}");
+}
+
+#[test]
 fn root_warns_of_another_users_backlog_while_it_runs() {
     let pod = Pod::new();
     pod.leave_backlog(USER);
@@ -442,6 +454,19 @@ fn a_state_dir_on_a_containers_root_causes_a_warning_and_a_volume_does_not() {
             assert_eq!((ended.code, count), (Some(0), is_on_root.into()), "{ended:?}");
         }
     }
+
+    let in_container = |arguments: &[&str]| {
+        let mut command = pod.command(ROOT, arguments);
+        command.env("PREPARE", prepare).env("ENTER", "chroot layers/root");
+        pod.start(command.env("LOGDRIVE_STATE_DIR", "/var/lib/shop"))
+    };
+    let local = in_container(&["run", "--to=file:///shop.log", "--", "true"]).wait();
+    assert_eq!(local.text, "");
+
+    let next_hop = format!("--forward={}", pod.url());
+    let flags = ["--listen=127.0.0.1:0", "--dir=/relay", "--forward-ack=stored"];
+    let relay = in_container(&[&["receive", &next_hop][..], &flags].concat());
+    wait::until("the relay has warned", || relay.text().contains("/relay is on the container's"));
 }
 
 #[test]

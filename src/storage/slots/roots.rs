@@ -85,14 +85,22 @@ pub(crate) fn check_chosen(
     for (option, dir) in dirs {
         let Some(dir) = dir else { continue };
         let absolute = std::path::absolute(dir).unwrap_or_else(|_| dir.to_owned());
-        file::check_creatable(&absolute.join(name)).map_err(|source| SlotError::Unusable {
+        let own = absolute.join(name);
+        file::check_creatable(&own).map_err(|source| SlotError::Unusable {
             option: settings.option_for(Some(dir), option),
             path: dir.into(),
-            source,
+            source: with_owner(source, &own),
             user: file::effective_user(),
         })?;
     }
     Ok(())
+}
+
+/// Adds the owner of `dir` to `error`, if that is another user. Its parent may well be writable.
+fn with_owner(error: io::Error, dir: &Path) -> io::Error {
+    let Some(user) = super::other_user(dir) else { return error };
+    let text = format!("{error}, because {} belongs to user {user}", dir.display());
+    io::Error::new(error.kind(), text)
 }
 
 /// Measures the slots of all applications under one root directory, in order to divide a file

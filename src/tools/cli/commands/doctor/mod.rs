@@ -28,7 +28,7 @@ use crate::stats::Notice;
 use crate::stats::problem::{Problem, ProblemKind};
 use crate::storage::slots;
 use crate::storage::slots::{FoundSlot, Owner, Scan, SlotDirs, volume};
-use crate::sys::fs::file::FileSystem;
+use crate::sys::fs::file::{self, FileSystem};
 use crate::sys::process;
 use crate::sys::time::wall_clock;
 
@@ -145,6 +145,7 @@ fn check_destination(
     let mut findings = Findings::default();
 
     check_directories(&mut findings, &settings);
+    check_name(&mut findings, &settings);
     check_locks(&mut findings, &settings);
     if let Some(place) = &settings.local.place {
         local::check(&mut findings, place);
@@ -322,6 +323,19 @@ fn check_directories(findings: &mut Findings, settings: &Settings) {
                 dir.display()
             )),
         },
+    }
+}
+
+/// Checks the directories of the application's `name`, which the test client does not use.
+fn check_name(findings: &mut Findings, settings: &Settings) {
+    for root in configured_roots(settings) {
+        let dir = root.join(&settings.client.name);
+        if let Some(user) = slots::other_user(&dir)
+            && file::check_creatable(&dir).is_err()
+        {
+            let dir = dir.display();
+            findings.bad(format!("cannot open a client: {dir} belongs to user {user}"));
+        }
     }
 }
 
