@@ -241,8 +241,9 @@ fn silent_srv_priorities_are_left_before_the_connect_timeout() {
     fleet.namespace.black_hole(address(0));
     fleet.namespace.black_hole(address(1));
 
-    fleet.ship(&fleet.env.url(&[SERVICE], "discovery=srv&connect.timeout=5m"), "line");
-    assert_eq!(fleet.stored(2), "line");
+    let url = fleet.env.url(&[SERVICE], "discovery=srv&connect.timeout=5m&close.deadline=25s");
+    let (_, printed) = fleet.logdrive(&["run", "--to", &url, "--", "echo", "line"]);
+    assert!(fleet.stored(2).contains("line"), "{printed}");
 }
 
 #[test]
