@@ -27,7 +27,7 @@ from recording import BATCH_RECORDS, Protocol, record
 from rig import Child, Kafka, Rig
 from servers import SECONDS_MAX, Server
 
-CASES = ["relay", "relay-tls", "relay-otlp", "receiver", "receiver-100ms", "collector", "backlog"]
+CASES = ["relay", "relay-tls", "relay-otlp", "receiver", "collector", "backlog"]
 INTERVAL_MS = 100
 BACKLOG_STEP_BATCHES = 100_000
 BACKLOG_STEPS = 10
@@ -66,8 +66,8 @@ class Bench:
         if case == "collector":
             return servers.collector(f"http://127.0.0.1:{self.sink}", home, self.options.sync_us)
 
-        if case.startswith("receiver"):
-            flags = ["--sync=batch" if case == "receiver" else "--sync=100ms"]
+        if case == "receiver":
+            flags = ["--sync=batch"]
         elif case == "relay-otlp":
             flags = servers.relay_flags(f"otlp://127.0.0.1:{self.sink}/logs?name=relay")
         elif case == "backlog":

@@ -111,6 +111,8 @@ receiver:
   envFrom: []
   extraVolumes: []
   extraVolumeMounts: []
+  # The CPU request suits a small cluster. For each 1,000 pods that a replica serves, request one
+  # core; the memory is enough for them. See "A relay's capacity" in docs/receivers.md.
   resources:
     requests: { cpu: 100m, memory: 128Mi }
     limits: { memory: 1Gi }
