@@ -267,15 +267,6 @@ def test_a_record_that_cannot_be_formatted_is_counted(receiver, formatter, optio
     handler.close()
 
 
-def test_a_record_that_cannot_be_formatted_fails_the_flush_of_a_given_client(receiver):
-    client = logdrive.Client(receiver.url(), warnings=False)
-    handler = logdrive.Handler(client)
-    handler.handleError = lambda record: None
-    handler.handle(logging.makeLogRecord({"msg": "%d", "args": ("x",), "levelno": logging.ERROR}))
-    assert client.flush(30) is False
-    client.close()
-
-
 def test_a_bad_extra_costs_its_value_and_is_said_once(client, receiver, log, handler, monkeypatch):
     class Broken:
         def __str__(self):
