@@ -8,8 +8,8 @@ use crate::pipeline::shared::context::DestinationContext;
 use crate::pipeline::shared::warnings::Warnings;
 use crate::primitives::event::Callback;
 use crate::primitives::warning::{Warning, WarningKind, WarningSink};
-use crate::stats::Health;
 use crate::stats::monitor::Check;
+use crate::stats::{Health, Notice};
 use crate::storage::slots::{Scan, volume};
 
 /// Changes a relay's `settings`, so that it queues its warnings for [`take`].
@@ -40,9 +40,12 @@ pub(super) fn start(shared: &DestinationContext) -> Arc<Warnings> {
 pub(super) fn take(
     warnings: &Arc<Warnings>,
     shared: &DestinationContext,
-    health: &Health,
+    mut health: Health,
 ) -> Vec<Warning> {
+    // The sender prints this itself, so that even the shortest run has it.
+    health.notices.remove(&Notice::NoWatermarks);
+
     warnings.extend(shared.mailbox.take_warnings());
-    warnings.check(shared, health, Check::Periodic);
+    warnings.check(shared, &health, Check::Periodic);
     warnings.take()
 }
