@@ -424,6 +424,16 @@ fn another_user_who_leaves_nothing_changes_no_exit_code() {
 }
 
 #[test]
+fn an_unreadable_directory_of_another_program_does_not_fail_drain_on_exit() {
+    let pod = Pod::new();
+    let _receiver = pod.receive();
+    create_private_directory(&pod.volume.join("pgdata/base")).unwrap();
+
+    let ended = pod.sidecar(USER, || {});
+    assert!(ended.code == Some(0) && ended.text.contains("pgdata"), "{ended:?}");
+}
+
+#[test]
 fn run_keeps_its_status_and_ignores_the_backlogs_of_other_names() {
     let pod = Pod::new();
     pod.leave_backlog(OTHER);

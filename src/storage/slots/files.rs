@@ -32,7 +32,8 @@
 //!
 //! Files have mode 0600 and are opened with `O_NOFOLLOW` and `O_CLOEXEC`. Directories are created
 //! with mode 0700. A spool directory of another user is refused, and permissions that were widened,
-//! as by Kubernetes' `fsGroup`, are reset.
+//! as by Kubernetes' `fsGroup`, are reset. An application directory also has the sticky bit, which
+//! shows other users that it is logdrive's.
 //!
 //! # Destination
 //!
@@ -146,6 +147,13 @@ pub(crate) fn application_dir(slot_dir: &Path) -> &Path {
     let above = |dir: &Path| dir.parent().filter(|dir| dir.ends_with(SLOTS_DIR)).is_some();
     let levels = if above(slot_dir) { 2 } else { 1 };
     slot_dir.ancestors().nth(levels).unwrap_or(slot_dir)
+}
+
+/// Sets the sticky bit of the application directory that contains `slot_dir`. Another user cannot
+/// read that directory, but can tell it by this bit from one of another program.
+pub(super) fn mark_application_dir(slot_dir: &Path) {
+    // Without the bit, that user's sidecar still warns.
+    let _best_effort = file::make_sticky(application_dir(slot_dir));
 }
 
 /// Returns whether `dir` holds only files that carry no records, such as its lock.

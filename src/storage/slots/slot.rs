@@ -17,8 +17,9 @@ use crate::storage::slots::backlog_markers::BacklogMarker;
 use crate::storage::slots::cleanup::{remove_emptied, remove_empty, remove_unused};
 use crate::storage::slots::files::{
     ARENA_FILE, DAMAGED_ARENA_FILE, NO_OWNER, POSITIONS_FILE, SLOT_FILE, SPOOL_DIR_FILE,
-    UNFINISHED_EXTENSION, UNREADABLE_ARENA_FILE, application_dir, client_mark, marked_client,
-    overwrite, read_positions, write_destination, write_positions,
+    UNFINISHED_EXTENSION, UNREADABLE_ARENA_FILE, application_dir, client_mark,
+    mark_application_dir, marked_client, overwrite, read_positions, write_destination,
+    write_positions,
 };
 use crate::storage::slots::notes::{Notes, names, write_slot_file};
 use crate::storage::slots::{SlotError, StatsFileReader, loss_files};
@@ -306,6 +307,7 @@ impl Slot {
         file::create_private_directory(&self.ring_dir)?;
         let lock = SlotLock::acquire(&self.ring_dir)?.ok_or(io::ErrorKind::NotFound)?;
 
+        mark_application_dir(&self.ring_dir);
         self.mark_client(&self.ring_dir)?;
         write_destination(&self.ring_dir, self.destination.as_ref())?;
         fs::write(
@@ -327,6 +329,7 @@ impl Slot {
         // throughout.
         let lock = SlotLock::acquire(&fresh)?.ok_or(io::ErrorKind::NotFound)?;
 
+        mark_application_dir(&fresh);
         self.mark_client(&fresh)?;
         write_destination(&fresh, self.destination.as_ref())?;
         fs::write(fresh.join(SLOT_FILE), names(&self.ring_dir, &self.owner, &self.notes))?;

@@ -33,6 +33,7 @@ pub enum Sync {
 }
 
 const PRIVATE_MODE: u32 = 0o700;
+const STICKY_BIT: u32 = 0o1000;
 /// The first buffer of [`read_short`], and its limit.
 const SHORT_BYTES: usize = 4 << 10;
 const SHORT_BYTES_MAX: usize = 1 << 20;
@@ -80,6 +81,23 @@ pub(crate) fn check_private_directory(path: &Path) -> io::Result<()> {
         }
     }
     Ok(())
+}
+
+/// Returns whether `metadata` has the sticky bit.
+pub(crate) fn is_sticky(metadata: &Metadata) -> bool {
+    metadata.mode() & STICKY_BIT != 0
+}
+
+/// Sets the sticky bit of the directory `path`, if its owner is this user. With a
+/// [forced owner](owner), the bit would keep us from removing our own entries.
+pub(crate) fn make_sticky(path: &Path) -> io::Result<()> {
+    let directory = open_directory(path)?;
+    let metadata = directory.metadata()?;
+    if is_sticky(&metadata) || metadata.uid() != effective_user() {
+        return Ok(());
+    }
+
+    directory.set_permissions(Permissions::from_mode(metadata.mode() | STICKY_BIT))
 }
 
 /// Checks that directories can be created in `path`, and creates `path` if it is missing.

@@ -37,6 +37,13 @@ pub(crate) struct ForeignBacklog {
 }
 
 impl ForeignBacklog {
+    /// Returns whether the directory may be another program's, which only shares the root.
+    #[cfg(feature = "cli")]
+    pub(crate) fn may_be_unrelated(&self) -> bool {
+        let is_marked = fs::metadata(&self.dir).is_ok_and(|it| file::is_sticky(&it));
+        self.dir.parent() == Some(&self.root) && !is_marked
+    }
+
     fn unreadable(dir: &Path, root: &Path, name: Option<&str>) -> Option<Self> {
         Some(Self {
             user: fs::metadata(dir).ok()?.uid(),

@@ -86,7 +86,7 @@ fn drain(recovery: OrphanRecovery, running: Running) -> Outcome {
     let mut outcome = recovery.drain(&outputs, || running.stop(true));
 
     for (group, message) in advice::of_other_users(&outputs.of_other_users()) {
-        if group.iter().any(|backlog| outputs.may_take(backlog)) {
+        if group.iter().any(|backlog| outputs.may_take(backlog) && !backlog.may_be_unrelated()) {
             service::error(&message);
             outcome = Outcome::Bad;
         } else {
