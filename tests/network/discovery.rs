@@ -423,7 +423,7 @@ mod zookeeper {
         process::signal(fleet.receivers[1].id(), "STOP");
 
         // A reader fails if its first fetch does. Each begins with a random member.
-        let url = fleet.env.url(&[&host_port(1), MEMBER], "discovery=zookeeper");
+        let url = fleet.env.url(&[host_port(1).as_str(), MEMBER], "discovery=zookeeper");
         std::thread::scope(|scope| {
             for _ in 0..10 {
                 scope.spawn(|| {
