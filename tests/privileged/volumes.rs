@@ -424,6 +424,26 @@ fn another_user_who_leaves_nothing_changes_no_exit_code() {
 }
 
 #[test]
+fn drain_on_exit_fails_over_roots_records_on_the_volume_of_a_third_user() {
+    let pod = Pod::new();
+    chown(&pod.volume, Some(OTHER), None).unwrap();
+    pod.leave_backlog(ROOT);
+
+    let _receiver = pod.receive();
+    let ended = pod.sidecar(USER, || {});
+    assert_eq!(ended.code, Some(1), "{ended:?}");
+}
+
+#[test]
+fn a_shared_directory_with_the_applications_name_keeps_its_mode() {
+    let pod = Pod::new();
+    let shared = pod.folder("volume/shop");
+    pod.leave_backlog(ROOT);
+
+    assert_eq!(fs::metadata(shared).unwrap().mode() & 0o7777, 0o777);
+}
+
+#[test]
 fn an_unreadable_directory_of_another_program_does_not_fail_drain_on_exit() {
     let pod = Pod::new();
     let _receiver = pod.receive();

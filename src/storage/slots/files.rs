@@ -32,8 +32,8 @@
 //!
 //! Files have mode 0600 and are opened with `O_NOFOLLOW` and `O_CLOEXEC`. Directories are created
 //! with mode 0700. A spool directory of another user is refused, and permissions that were widened,
-//! as by Kubernetes' `fsGroup`, are reset. An application directory also has the sticky bit, which
-//! shows other users that it is logdrive's.
+//! as by Kubernetes' `fsGroup`, are reset. A private application directory also has the sticky bit,
+//! which shows other users that it is logdrive's.
 //!
 //! # Destination
 //!

@@ -88,12 +88,14 @@ pub(crate) fn is_sticky(metadata: &Metadata) -> bool {
     metadata.mode() & STICKY_BIT != 0
 }
 
-/// Sets the sticky bit of the directory `path`, if its owner is this user. With a
-/// [forced owner](owner), the bit would keep us from removing our own entries.
+/// Sets the sticky bit of the directory `path`, unless that could keep somebody from removing its
+/// entries: another user who shares it, or ourselves, if it has a [forced owner](owner).
 pub(crate) fn make_sticky(path: &Path) -> io::Result<()> {
     let directory = open_directory(path)?;
     let metadata = directory.metadata()?;
-    if is_sticky(&metadata) || metadata.uid() != effective_user() {
+    let is_private = metadata.mode() & 0o777 == PRIVATE_MODE;
+    let may_remove_entries = [0, metadata.uid()].contains(&effective_user());
+    if is_sticky(&metadata) || !is_private || !may_remove_entries {
         return Ok(());
     }
 
