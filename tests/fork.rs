@@ -878,19 +878,21 @@ fn a_close_succeeds_if_only_a_dead_childs_records_are_undelivered() {
 
 #[test]
 fn a_close_fails_if_records_that_a_child_has_left_to_it_are_undelivered() {
-    let (dir, address) = (tempfile::tempdir().unwrap(), support::reserved_address());
-    let url = format!("receivers://{address}/jobs?ring.dir={}/ring", dir.path().display());
-    wait_for(fork(|| {
-        let receiver = ReceiverProcess::start_at(address, &dir.path().join("store"), &[]);
-        let client = Client::open(&url).unwrap();
-        client.info("from the parent");
-        client.flush(DEADLINE).unwrap();
-        receiver.kill();
+    for deadline in [Duration::from_secs(3), Duration::ZERO] {
+        let (dir, address) = (tempfile::tempdir().unwrap(), support::reserved_address());
+        let url = format!("receivers://{address}/jobs?ring.dir={}/ring", dir.path().display());
+        wait_for(fork(|| {
+            let receiver = ReceiverProcess::start_at(address, &dir.path().join("store"), &[]);
+            let client = Client::open(&url).unwrap();
+            client.info("from the parent");
+            client.flush(DEADLINE).unwrap();
+            receiver.kill();
 
-        let errors = errors_of_child(&client, dir.path());
-        assert!(!errors.contains("left "), "{errors}");
-        client.close(Duration::from_secs(3)).is_err()
-    }));
+            let errors = errors_of_child(&client, dir.path());
+            assert!(!errors.contains("left "), "{errors}");
+            client.close(deadline).is_err()
+        }));
+    }
 }
 
 #[test]

@@ -188,16 +188,20 @@ impl Stopping {
         }
 
         for destination in self.destinations.iter_mut().filter(|it| it.is_resolved) {
-            if !destination.runs() || rest().is_zero() {
+            if !destination.runs() {
                 continue;
             }
 
             let shared = &destination.telemetry.shared;
-            let has_orphans =
-                awaits_recovery && !wait::for_orphans_at_end(shared, rest(), &mut || true);
+            let is_late = rest().is_zero();
+            let may_have_orphans = awaits_recovery
+                && (is_late || !wait::for_orphans_at_end(shared, rest(), &mut || true));
             // No other result shows that the records of such a descendant are undelivered.
-            if has_orphans && heir::is_relied_on(&shared.settings) {
+            if may_have_orphans && heir::is_relied_on(&shared.settings) {
                 destination.is_resolved = false;
+                continue;
+            }
+            if is_late {
                 continue;
             }
 
