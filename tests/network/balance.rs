@@ -218,6 +218,11 @@ fn the_example_behind_haproxy_runs() {
 }
 
 #[test]
+fn the_example_behind_haproxy_runs_with_fewer_samples_than_parts() {
+    run_example(&["--seconds", "1"]);
+}
+
+#[test]
 fn timed_a_full_disk_behind_haproxy_degrades_the_producers_and_loses_nothing() {
     let text = run_example(&["--full-disk", "--seconds", "36"]);
     timing::assert_limit(text.contains("degraded from"), &text);

@@ -189,14 +189,18 @@ class Run:
             process.terminate()
             process.wait()
 
+    def totals_at(self, second: float) -> list[float]:
+        """The last sample up to `second`. In a short or slow run, a part can have no sample of its own."""
+        earlier = [totals for at, totals in self.samples if at <= second]
+        return earlier[-1] if earlier else [0] * RECEIVERS
+
     def print_shares(self):
         third = self.options.seconds / 3
         print(f"MB stored by each receiver in the last half of each part, rebinding {self.options.rebind}:")
         for part, name in enumerate(self.parts()):
-            begin, end = (part + 0.5) * third, (part + 1) * third
-            inside = [sizes for at, sizes in self.samples if begin <= at <= end]
+            begin, end = self.totals_at((part + 0.5) * third), self.totals_at((part + 1) * third)
             running = len(self.receivers) if part == 2 else RECEIVERS - 1
-            grown = [(inside[-1][n] - inside[0][n]) / 1e6 for n in range(running)]
+            grown = [(end[n] - begin[n]) / 1e6 for n in range(running)]
             ratio = f"{max(grown) / min(grown):.2f}" if min(grown) > 0 else "infinite"
             print(f"  {name:14}", " ".join(f"{size:6.2f}" for size in grown), f"  max/min {ratio}")
         if self.degraded:
@@ -207,7 +211,7 @@ class Run:
         rates = []
         for (t0, before), (t1, after) in zip(self.samples[:-3], self.samples[3:]):
             rates.append(((t0 + t1) / 2, [(b - a) / 1e6 / (t1 - t0) for a, b in zip(before, after)]))
-        top = 1.1 * max(max(values) for _, values in rates) or 1
+        top = 1.1 * max((max(values) for _, values in rates), default=0) or 1
         width, height, left, bottom = 720, 300, 60, 40
 
         def x(at):
