@@ -51,7 +51,7 @@ spec:
         - name: logdrive
           # Starts before the application and stops after it.
           restartPolicy: Always
-          image: registry.example/logdrive:0.2.5
+          image: registry.example/logdrive:0.2.6
           args:
             - sidecar
             - --to=$(LOGDRIVE_URL)

@@ -1,7 +1,7 @@
 # A service without a volume, whose rolling deploys and crashes lose no records.
 # It logs to the Helm chart's relays, which keep the records while Kafka or the OTLP server is down.
 # Its Dockerfile has this line:
-#   COPY --from=registry.example/logdrive:0.2.5 /usr/local/bin/logdrive /usr/local/bin/
+#   COPY --from=registry.example/logdrive:0.2.6 /usr/local/bin/logdrive /usr/local/bin/
 apiVersion: apps/v1
 kind: Deployment
 metadata:
