@@ -19,7 +19,7 @@ sys.dont_write_bytecode = True
 
 import selection
 
-PREVIOUS_RELEASE = "eedb2c98"
+PREVIOUS_RELEASE = "a7e66fc7"
 CHECKOUT = Path(__file__).resolve().parents[2]
 EXCEPTIONS = CHECKOUT / "tests/compat/exceptions.txt"
 EXCEPTION = re.compile(
