@@ -148,6 +148,25 @@ fn tracing_events_include_event_and_span_fields() {
 }
 
 #[test]
+fn a_float_field_has_the_text_of_debug() {
+    // The last four are outside the range of the fast path.
+    let numbers = [0.125, 2.0, 0.1 + 0.2, 123_456_789.123_456_79, -1.5, 1e-7, 1e21, f64::NAN];
+    let lines = logged(|client| {
+        let subscriber = tracing_subscriber::registry().with(facade::tracing::layer(client));
+        tracing::subscriber::with_default(subscriber, || {
+            for took in numbers {
+                tracing::info!(took, "served");
+            }
+        });
+    });
+
+    assert_eq!(lines.len(), numbers.len());
+    for (line, number) in lines.iter().zip(numbers) {
+        assert_holds(line, &[&format!(r#""took":"{number:?}""#)]);
+    }
+}
+
+#[test]
 fn attribute_names_are_unique_and_bridged_events_keep_their_target() {
     let log = Client::for_tests().unwrap();
     let subscriber = tracing_subscriber::registry().with(facade::tracing::layer(&log));
