@@ -56,6 +56,18 @@ fn the_console_gets_every_byte_at_once_and_in_order() {
 }
 
 #[test]
+fn lines_stay_whole_on_a_pipe_that_another_program_shares() {
+    let host = Host::new();
+    // awk writes each line by itself. The reader takes small pieces, so the pipe is mostly full.
+    let script = r#"print() {
+            $W awk -v line=$(printf %099d 0 | tr 0 $1) \
+                'BEGIN { while (count++ < 3000) { print line; fflush() } }'
+        }
+        { print a & print b; wait; } | dd bs=16 status=none | sort | uniq -c"#;
+    assert_same(&host, script);
+}
+
+#[test]
 fn peers_notice_when_the_other_side_leaves() {
     let host = Host::new();
     for script in [

@@ -4,18 +4,18 @@
 //! main thread can therefore take the rest of a pipe, in order, while the console blocks.
 
 use std::fs::{self, File, Permissions};
-use std::io::{self, PipeReader, PipeWriter, Read, Write};
+use std::io::{self, PipeReader, PipeWriter, Read};
 use std::os::fd::{AsRawFd, OwnedFd, RawFd};
-use std::os::unix::fs::{FileTypeExt, MetadataExt, PermissionsExt};
+use std::os::unix::fs::PermissionsExt;
 use std::process::{Command, Stdio};
 use std::sync::Arc;
 use std::time::Duration;
 
-use libc::{POLLHUP, POLLIN, POLLOUT, STDERR_FILENO, STDOUT_FILENO};
+use libc::{POLLHUP, POLLIN, STDERR_FILENO, STDOUT_FILENO};
 
+use super::console::Console;
 use super::events::{Event, Events};
 use super::queue::Queue;
-use super::warn;
 use crate::sys::fs::file_id::FileId;
 use crate::sys::fs::pipe;
 use crate::sys::fs::stream::{self, at_start};
@@ -125,8 +125,17 @@ struct Source {
 
 impl Source {
     /// Reads and queues bytes of a pipe that is ready. Returns their number, or 0 at the end.
-    fn read(&self, buffer: &mut [u8]) -> usize {
-        let count = self.pipe.as_deref().map_or(0, |mut pipe| pipe.read(buffer).unwrap_or(0));
+    fn read(&self, buffer: &mut Vec<u8>) -> usize {
+        let Some(mut pipe) = self.pipe.as_deref() else { return 0 };
+        let mut count = pipe.read(&mut buffer[..READ_BYTES]).unwrap_or(0);
+
+        // Only the end of a larger pipe's content is sure to be the end of a write.
+        if count == READ_BYTES {
+            buffer.truncate(count);
+            buffer.extend(pipe::read_available(pipe));
+            count = buffer.len();
+        }
+
         if count > 0 {
             self.queue.push(self.index, &buffer[..count]);
         }
@@ -188,50 +197,4 @@ fn hand_over(pipe: &PipeReader, console: RawFd) -> io::Result<()> {
     let mut cat = Command::new("cat");
     cat.stdin(pipe.try_clone()?).stdout(stream::borrow(console).try_clone()?).stderr(Stdio::null());
     cat.spawn().map(drop)
-}
-
-/// The standard stream to which a pipe is copied.
-struct Console {
-    number: RawFd,
-    /// The same number if the departure of its reader is final, and otherwise -1.
-    watched: RawFd,
-    has_reader: bool,
-    has_warned: bool,
-}
-
-impl Console {
-    /// `sample` is any pipe without a name.
-    fn new(number: RawFd, sample: &File) -> io::Result<Self> {
-        let metadata = stream::borrow(number).metadata()?;
-        // A named pipe, which is on another device, can get a new reader.
-        let is_pipe = metadata.file_type().is_fifo() && metadata.dev() == sample.metadata()?.dev();
-        let watched = if is_pipe || metadata.file_type().is_socket() { number } else { -1 };
-        Ok(Self { number, watched, has_reader: true, has_warned: false })
-    }
-
-    fn write(&mut self, mut bytes: &[u8]) {
-        while !bytes.is_empty() && self.has_reader {
-            let error = match stream::borrow(self.number).write(bytes) {
-                Ok(count) => {
-                    bytes = &bytes[count..];
-                    continue;
-                }
-                Err(error) => error,
-            };
-
-            match error.kind() {
-                io::ErrorKind::Interrupted => {}
-                io::ErrorKind::WouldBlock => _ = pipe::poll([(self.number, POLLOUT)], None),
-                io::ErrorKind::BrokenPipe => self.has_reader = false,
-                // Only SIGPIPE could tell the program, which would survive a full disk without us.
-                _ => return self.warn_once(&error),
-            }
-        }
-    }
-
-    fn warn_once(&mut self, error: &io::Error) {
-        if !std::mem::replace(&mut self.has_warned, true) {
-            warn(&format!("cannot write the program's output to the console: {error}"));
-        }
-    }
 }

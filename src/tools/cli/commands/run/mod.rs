@@ -11,6 +11,7 @@
 //! waits for that, nor inherits anything from the client.
 
 mod arguments;
+mod console;
 mod copier;
 mod ending;
 mod events;
