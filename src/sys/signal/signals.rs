@@ -178,7 +178,7 @@ pub(in crate::sys) fn action_of(signal: libc::c_int) -> Option<libc::sigaction> 
 }
 
 #[cfg(feature = "cli")]
-pub(in crate::sys) fn is_ignored(signal: libc::c_int) -> bool {
+pub(crate) fn is_ignored(signal: libc::c_int) -> bool {
     action_of(signal).is_some_and(|action| action.sa_sigaction == libc::SIG_IGN)
 }
 

@@ -2,6 +2,7 @@
 
 #![cfg(target_os = "linux")]
 
+mod console;
 mod records;
 mod signals;
 mod transparency;

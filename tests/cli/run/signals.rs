@@ -1,7 +1,7 @@
 //! Signals, terminals and job control.
 
 use std::fs::{self, File};
-use std::io::{Read, Write};
+use std::io::Write;
 use std::os::unix::process::ExitStatusExt;
 use std::process::{Child, Command};
 
@@ -133,31 +133,4 @@ fn only_a_failure_is_an_error_and_run_ends_as_the_program_did() {
     host.run(&[], "exit 143");
     assert_eq!(field(&host.last_record(), "severity"), "ERROR", "nobody has asked for it");
     assert_eq!(host.verdict(), "complete");
-}
-
-/// More than the console's pipe takes, and less than that and the program's own.
-const OVERFLOW: &str = "seq -f %0999g 100";
-
-#[test]
-fn a_blocked_console_delays_no_record_and_gets_the_rest_later() {
-    let host = Host::new();
-    let mut run = host.wrapped(&[], &format!("{OVERFLOW}; echo other >&2")).spawn().unwrap();
-    wait::until("all records arrive", || host.messages().len() == 102);
-
-    let mut console = Vec::new();
-    run.stdout.take().unwrap().read_to_end(&mut console).unwrap();
-    assert_eq!(console.len(), 100_000);
-    assert!(await_exit(&mut run).success());
-}
-
-#[test]
-fn a_blocked_console_does_not_prevent_a_stop() {
-    let host = Host::new();
-    let script = format!("{OVERFLOW}; echo >ready; exec sleep 600");
-    let mut run = host.wrapped(&[], &script).spawn().unwrap();
-    host.line_in("ready");
-
-    process::signal(run.id(), "TERM");
-    assert_eq!(await_exit(&mut run).signal(), Some(libc::SIGTERM));
-    assert_eq!((host.messages().len(), host.verdict().as_str()), (101, "complete"));
 }

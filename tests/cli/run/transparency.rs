@@ -1,8 +1,6 @@
 //! The program and its caller see no difference.
 
-use std::fs::File;
-
-use super::{Host, field, text};
+use super::{Host, field};
 
 /// Runs a bash script without a wrapper in `$W`, and then with `logdrive run`.
 #[track_caller]
@@ -90,15 +88,4 @@ fn a_descendant_that_keeps_the_pipe_is_neither_awaited_nor_killed() {
 
     let end = host.last_record();
     assert!(field(&end, "value").ends_with("its remaining processes is not sent"), "{end}");
-}
-
-#[test]
-fn a_failing_console_costs_one_warning_and_no_record() {
-    let host = Host::new();
-    let mut command = host.wrapped(&[], "echo one; echo two");
-    let output = command.stdout(File::create("/dev/full").unwrap()).output().unwrap();
-
-    assert!(output.status.success());
-    assert_eq!(text(&output.stderr).matches("No space left on device").count(), 1, "{output:?}");
-    assert_eq!(host.messages()[..2], ["one", "two"]);
 }

@@ -29,7 +29,7 @@ const READ_BYTES: usize = 64 << 10;
 pub(super) fn start_all(
     command: &mut Command,
     queue: &Arc<Queue>,
-    events: &Events,
+    events: &mut Events,
 ) -> io::Result<Vec<Copier>> {
     let mut copiers = Vec::new();
     let mut add = |stream, console| {
@@ -76,7 +76,7 @@ impl Copier {
         console: RawFd,
         index: usize,
         queue: &Arc<Queue>,
-        events: &Events,
+        events: &mut Events,
     ) -> io::Result<(Self, File)> {
         let (reader, writer) = io::pipe()?;
         let writer = File::from(OwnedFd::from(writer));
@@ -89,9 +89,10 @@ impl Copier {
         let source = Arc::new(Mutex::new(source));
         let (wake_up, waker) = io::pipe()?;
 
-        let console = Console::new(console, &writer)?;
+        let console = Console::new(console, &writer, events.notifier())?;
         let shared = source.clone();
         let ended = events.on_drop(Event::CopierEnded);
+        events.copiers_running += 1;
         thread::start("logdrive-copy", move || {
             let _ended = ended;
             copy(reader, &shared, &wake_up, console);

@@ -5,6 +5,8 @@ use std::time::Duration;
 
 use libc::{SIGINT, SIGTERM, c_int};
 
+use super::OWN_FAILURE;
+use super::console::ConsoleLoss;
 use crate::Severity;
 use crate::record::value::{FieldsBuf, Value};
 
@@ -34,6 +36,7 @@ impl Status {
     }
 }
 
+#[derive(Clone)]
 pub(super) struct Ending {
     pub(super) status: Status,
     pub(super) is_requested: bool,
@@ -41,6 +44,7 @@ pub(super) struct Ending {
     pub(super) memory_peak_bytes: u64,
     /// Whether a descendant can still write to the program's output.
     pub(super) is_output_open: bool,
+    pub(super) console_loss: Option<ConsoleLoss>,
 }
 
 impl Ending {
@@ -52,11 +56,22 @@ impl Ending {
             duration: Duration::ZERO,
             memory_peak_bytes: 0,
             is_output_open: false,
+            console_loss: None,
+        }
+    }
+
+    /// Returns how this process ends.
+    pub(super) fn own_status(&self) -> Status {
+        match (&self.status, self.console_loss) {
+            // The program would have seen the error. `tee` fails too.
+            (Status::Exited(0), Some(ConsoleLoss::FileCut(_))) => Status::Exited(OWN_FAILURE),
+            (status, _) => status.clone(),
         }
     }
 
     pub(super) fn is_failure(&self) -> bool {
-        !self.is_requested && !matches!(self.status, Status::Exited(0))
+        let has_failed_write = self.console_loss > Some(ConsoleLoss::Stopped);
+        !self.is_requested && (has_failed_write || !matches!(self.status, Status::Exited(0)))
     }
 
     pub(super) fn severity(&self) -> Severity {
@@ -78,6 +93,9 @@ impl Ending {
         let mut message = format!("{program} {how} after {seconds:.3} s");
         if self.is_output_open {
             message += "; the output of its remaining processes is not sent";
+        }
+        if let Some(loss) = self.console_loss {
+            message += &format!("; the console has not got all of its output: {loss}");
         }
         message
     }

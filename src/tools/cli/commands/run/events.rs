@@ -1,4 +1,4 @@
-//! What the main thread waits for: signals, and the ends of the other threads.
+//! What the main thread waits for: signals, and news from the other threads.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -9,8 +9,9 @@ use libc::{SIGCHLD, SIGHUP, SIGINT, SIGQUIT, SIGTERM, c_int, pid_t};
 use signal_hook::iterator::SignalsInfo;
 use signal_hook::iterator::exfiltrator::WithRawSiginfo;
 
+use super::console::ConsoleLoss;
 use crate::primitives::clock::Clock;
-use crate::sys::signal::forwarding;
+use crate::sys::signal::{forwarding, signals};
 use crate::sys::thread;
 
 /// The signals that ask a program to end.
@@ -26,32 +27,52 @@ pub(super) struct Signal {
 #[derive(Clone, Copy)]
 pub(super) enum Event {
     Signal(Signal),
+    ConsoleLost(ConsoleLoss),
     CopierEnded,
     LoggerEnded,
 }
 
+/// Sends events to the main thread.
+#[derive(Clone)]
+pub(super) struct Notifier(Sender<Event>);
+
+impl Notifier {
+    pub(super) fn send(&self, event: Event) {
+        let _unless_exiting = self.0.send(event);
+    }
+}
+
 /// Sends an event when it is dropped, and thus also after a panic.
-pub(super) struct OnDrop(Event, Sender<Event>);
+pub(super) struct OnDrop(Event, Notifier);
 
 impl Drop for OnDrop {
     fn drop(&mut self) {
-        let _unless_exiting = self.1.send(self.0);
+        self.1.send(self.0);
     }
 }
 
 pub(super) struct Events {
-    sender: Sender<Event>,
+    notifier: Notifier,
     receiver: Receiver<Event>,
     clock: Clock,
     /// Those of [`STOP_REQUESTS`] that have arrived.
     stop_requests: BTreeSet<c_int>,
-    pub(super) copiers_ended: usize,
+    /// Those that the caller has chosen to ignore, as `nohup` does.
+    ignored_requests: Vec<c_int>,
+    /// Whether the program has ended by a stop request, or one has arrived after its end.
+    pub(super) is_stopping: bool,
+    /// The most serious one that a copier has reported.
+    console_loss: Option<ConsoleLoss>,
+    pub(super) copiers_running: usize,
     pub(super) is_logging: bool,
 }
 
 impl Events {
     /// Catches all signals from now on.
     pub(super) fn start(clock: Clock) -> io::Result<Self> {
+        let ignored_requests =
+            STOP_REQUESTS.into_iter().filter(|signal| signals::is_ignored(*signal)).collect();
+
         let mut signals = SignalsInfo::<WithRawSiginfo>::new([SIGCHLD])?;
         for signal in forwarding::catchable() {
             // An emulator may reserve some for itself.
@@ -59,25 +80,45 @@ impl Events {
         }
 
         let (sender, receiver) = mpsc::channel();
-        let to_main = sender.clone();
+        let notifier = Notifier(sender);
+        let to_main = notifier.clone();
         thread::start("logdrive-signal", move || {
             forwarding::unblock_all();
             for info in signals.forever() {
                 let signal = Signal { number: info.si_signo, sender: forwarding::sender(&info) };
-                let _unless_exiting = to_main.send(Event::Signal(signal));
+                to_main.send(Event::Signal(signal));
             }
         })?;
 
-        let stop_requests = BTreeSet::new();
-        Ok(Self { sender, receiver, clock, stop_requests, copiers_ended: 0, is_logging: false })
+        Ok(Self {
+            notifier,
+            receiver,
+            clock,
+            stop_requests: BTreeSet::new(),
+            ignored_requests,
+            is_stopping: false,
+            console_loss: None,
+            copiers_running: 0,
+            is_logging: false,
+        })
+    }
+
+    pub(super) fn notifier(&self) -> Notifier {
+        self.notifier.clone()
     }
 
     pub(super) fn on_drop(&self, event: Event) -> OnDrop {
-        OnDrop(event, self.sender.clone())
+        OnDrop(event, self.notifier())
     }
 
-    pub(super) fn is_stop_requested(&self) -> bool {
-        !self.stop_requests.is_empty()
+    pub(super) fn is_copying(&self) -> bool {
+        self.copiers_running > 0
+    }
+
+    /// Returns why output does not reach the console, if this process waits for it no further.
+    pub(super) fn console_loss(&self) -> Option<ConsoleLoss> {
+        let abandoned = (self.is_stopping && self.is_copying()).then_some(ConsoleLoss::Stopped);
+        self.console_loss.max(abandoned)
     }
 
     pub(super) fn has_stop_request(&self, signal: c_int) -> bool {
@@ -90,10 +131,12 @@ impl Events {
             Event::Signal(signal) => {
                 if STOP_REQUESTS.contains(&signal.number) {
                     self.stop_requests.insert(signal.number);
+                    self.is_stopping |= !self.ignored_requests.contains(&signal.number);
                 }
                 return Some(signal);
             }
-            Event::CopierEnded => self.copiers_ended += 1,
+            Event::ConsoleLost(loss) => self.console_loss = self.console_loss.max(Some(loss)),
+            Event::CopierEnded => self.copiers_running -= 1,
             Event::LoggerEnded => self.is_logging = false,
         }
         None

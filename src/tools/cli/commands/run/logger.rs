@@ -3,6 +3,7 @@
 use std::error::Error;
 use std::mem::ManuallyDrop;
 use std::sync::Arc;
+use std::time::Duration;
 
 use super::ending::Ending;
 use super::events::{Event, Events};
@@ -23,7 +24,10 @@ use crate::{Client, Config, Severity};
 
 /// The part of `record.bytes_max` that is left for the time and the attributes `stream` and `part`.
 const ATTRIBUTES_BYTES: usize = 128;
+/// The time beyond `close.deadline` after which the logger counts as stuck, as on a hung disk.
+const LOGGER_GRACE: Duration = Duration::from_secs(3);
 
+#[derive(Clone)]
 pub(super) struct Logger {
     pub(super) config: Config,
     /// `None` with `--exit-only`.
@@ -45,19 +49,32 @@ impl Drop for CloseOnDrop {
 }
 
 impl Logger {
-    pub(super) fn start(self, queue: Arc<Queue>, events: &mut Events) {
+    pub(super) fn start(&self, queue: Arc<Queue>, events: &mut Events) {
+        let logger = self.clone();
         let queue = CloseOnDrop(queue);
         let ended = events.on_drop(Event::LoggerEnded);
         events.is_logging = true;
 
         let started = thread::start("logdrive-log", move || {
             let (_ended, queue) = (ended, queue);
-            if let Err(error) = self.run(&queue.0) {
+            if let Err(error) = logger.run(&queue.0) {
                 warn_of_no_logging(&error);
             }
         });
         if let Err(error) = started {
             warn_of_no_logging(&error);
+        }
+    }
+
+    /// Has the thread send the last record, and waits until it has delivered all.
+    pub(super) fn finish(&self, queue: &Queue, ending: &Ending, events: &mut Events) {
+        queue.end(ending.clone());
+
+        let deadline = self.config.settings().map_or(Duration::ZERO, |it| it.client.close_deadline);
+        let timeout = deadline + LOGGER_GRACE;
+        events.wait_while(Some(timeout), |events| events.is_logging);
+        if events.is_logging {
+            warn(&format!("records may be lost: logging has not finished within {timeout:?}"));
         }
     }
 

@@ -25,13 +25,13 @@ use std::process::Command;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::Config;
 use crate::primitives::clock::Clock;
 use crate::sys::fs::stderr;
 use crate::sys::process::child;
 use crate::sys::signal::forwarding::Inherited;
 use crate::sys::signal::signals;
 pub(crate) use crate::tools::cli::commands::run::arguments::Arguments;
+use crate::tools::cli::commands::run::console::ConsoleLoss;
 use crate::tools::cli::commands::run::copier::Copier;
 use crate::tools::cli::commands::run::ending::{Ending, Status};
 use crate::tools::cli::commands::run::events::Events;
@@ -42,10 +42,8 @@ use crate::tools::cli::commands::run::queue::Queue;
 const OWN_FAILURE: i32 = 125;
 /// How long the pipes are read after the program's end, for a child that ends just after it.
 const PIPES_TIMEOUT: Duration = Duration::from_millis(200);
-/// How long a blocked console delays the end once a stop has been requested.
+/// How long a blocked console delays the last record, and after a stop request the end.
 const CONSOLE_TIMEOUT: Duration = Duration::from_secs(2);
-/// The time beyond `close.deadline` after which the logger counts as stuck, as on a hung disk.
-const LOGGER_GRACE: Duration = Duration::from_secs(3);
 /// How long a warning waits for a blocked console.
 const WARNING_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -85,17 +83,20 @@ fn supervise(arguments: &Arguments, inherited: Inherited) -> Result<Status, Box<
     let config = arguments.config().inspect_err(|error| warn_of_no_logging(error)).ok();
     let queue = Arc::new(Queue::new(clock));
     let mut copiers = match config {
-        Some(_) => copier::start_all(&mut command, &queue, &events)?,
+        Some(_) => copier::start_all(&mut command, &queue, &mut events)?,
         None => Vec::new(),
     };
 
     let started = program::start(command, inherited, clock);
-    let logger_timeout = config.as_ref().map_or(Duration::ZERO, logger_timeout);
-    if let Some(config) = config {
-        let streams = copiers.iter().map(Copier::stream).collect();
-        let format = (!arguments.exit_only).then_some(format);
-        let program = arguments.program_name();
-        Logger { config, format, streams, program, clock }.start(queue.clone(), &mut events);
+    let logger = config.map(|config| Logger {
+        config,
+        format: (!arguments.exit_only).then_some(format),
+        streams: copiers.iter().map(Copier::stream).collect(),
+        program: arguments.program_name(),
+        clock,
+    });
+    if let Some(logger) = &logger {
+        logger.start(queue.clone(), &mut events);
     }
 
     let mut ending = match started {
@@ -107,12 +108,14 @@ fn supervise(arguments: &Arguments, inherited: Inherited) -> Result<Status, Box<
         }
     };
 
+    // A request that the program has survived, such as one to reload, is none to give up.
+    events.is_stopping = ending.is_requested;
+
     // A child such as `tee` may still have the program's last lines.
-    let is_copying = |events: &Events| events.copiers_ended < copiers.len();
-    events.wait_while(Some(PIPES_TIMEOUT), is_copying);
+    events.wait_while(Some(PIPES_TIMEOUT), Events::is_copying);
     if is_process_one() {
         program::kill_others(&mut events);
-        events.wait_while(Some(PIPES_TIMEOUT), is_copying);
+        events.wait_while(Some(PIPES_TIMEOUT), Events::is_copying);
     }
 
     queue.lift_limit();
@@ -120,30 +123,37 @@ fn supervise(arguments: &Arguments, inherited: Inherited) -> Result<Status, Box<
         ending.is_output_open |= copier.stop();
     }
 
-    let status = ending.status.clone();
-    queue.end(ending);
-    wait_for_threads(&mut events, copiers.len(), logger_timeout, clock);
-    Ok(status)
-}
-
-fn logger_timeout(config: &Config) -> Duration {
-    config.settings().map_or(Duration::ZERO, |it| it.client.close_deadline) + LOGGER_GRACE
-}
-
-/// Waits until the records are delivered, and the console has the rest of the output.
-fn wait_for_threads(events: &mut Events, copiers: usize, logger_timeout: Duration, clock: Clock) {
-    let start = clock.moment();
-    events.wait_while(Some(logger_timeout), |events| events.is_logging);
-    if events.is_logging {
-        warn(&format!("records may be lost: logging has not finished within {logger_timeout:?}"));
+    if let Some(logger) = &logger {
+        finish_output(logger, &queue, &mut ending, &mut events);
     }
+    Ok(ending.own_status())
+}
+
+/// Waits until the records are delivered, and the console has the rest of the output. Notes in
+/// `ending` if it does not get that.
+fn finish_output(logger: &Logger, queue: &Queue, ending: &mut Ending, events: &mut Events) {
+    events.wait_while(Some(CONSOLE_TIMEOUT), Events::is_copying);
+    ending.console_loss = events.console_loss();
+    logger.finish(queue, ending, events);
 
     // The reader may be a pager. The program would have waited for it too, unless it was stopped.
-    let is_copying = |events: &Events| events.copiers_ended < copiers;
-    events.wait_while(None, |events| is_copying(events) && !events.is_stop_requested());
+    events.wait_while(None, |events| events.is_copying() && !events.is_stopping);
 
-    let rest = CONSOLE_TIMEOUT.saturating_sub(clock.moment().since(start));
-    events.wait_while(Some(rest), is_copying);
+    let loss = events.console_loss();
+    if loss == Some(ConsoleLoss::Stopped) {
+        let text = "the console was blocked at the stop, and lacks the end of the program's output";
+        warn_within(text, Duration::ZERO);
+    }
+
+    // The client has not stayed open for the pager, so another one sends the corrected record.
+    if loss > ending.console_loss {
+        ending.console_loss = loss;
+        if !events.is_logging {
+            let queue = Arc::new(Queue::new(logger.clock));
+            logger.start(queue.clone(), events);
+            logger.finish(&queue, ending, events);
+        }
+    }
 }
 
 fn warn_of_no_logging(cause: &dyn std::fmt::Display) {
@@ -152,8 +162,12 @@ fn warn_of_no_logging(cause: &dyn std::fmt::Display) {
 
 /// Writes a line to standard error, which is the program's too.
 fn warn(text: &str) {
+    warn_within(text, WARNING_TIMEOUT);
+}
+
+fn warn_within(text: &str, timeout: Duration) {
     let line = format!("logdrive: {}\n", text.replace(char::is_control, " "));
-    let _no_other_channel = stderr::write_within(&line, WARNING_TIMEOUT);
+    let _no_other_channel = stderr::write_within(&line, timeout);
 }
 
 /// Returns whether this is the first process of a container.

@@ -133,6 +133,7 @@ impl Program {
                 duration: self.clock.moment().since(self.started_at),
                 memory_peak_bytes: change.memory_peak_bytes,
                 is_output_open: false,
+                console_loss: None,
             });
         }
         None
