@@ -2,23 +2,29 @@
 
 use std::process::{Command, Output};
 
-/// Runs a bash `script` without a terminal, as in a container.
+/// What Compose files often leave to a database's image. It lacks `CAP_KILL`.
+const FEW_CAPABILITIES: [&str; 2] = ["setpriv", "--bounding-set=-all,+chown,+setgid,+setuid"];
+const AS_NOBODY: &str = "setpriv --reuid=65534 --regid=65534 --clear-groups";
+
 fn run(script: &str) -> Output {
+    run_behind(&[], script)
+}
+
+/// Runs a bash `script` without a terminal, as in a container. `prefix` starts the command. The
+/// records go to standard error.
+fn run_behind(prefix: &[&str], script: &str) -> Output {
     let rings = tempfile::tempdir().unwrap();
     let url = format!("stderr://?ring.dir={}", rings.path().display());
 
     let mut command = Command::new("setsid");
-    command.args([
-        "--wait",
-        "unshare",
-        "--pid",
-        "--fork",
-        "--mount-proc",
-        "env",
-        "--default-signal",
-    ]);
+    command.args(["--wait", "unshare", "--pid", "--fork", "--mount-proc"]);
+    command.args(["env", "--default-signal"]).args(prefix);
     command.args([env!("CARGO_BIN_EXE_logdrive"), "run", "--to", &url, "--", "bash", "-c", script]);
     command.output().unwrap()
+}
+
+fn records(output: &Output) -> &str {
+    str::from_utf8(&output.stderr).unwrap()
 }
 
 #[test]
@@ -32,4 +38,29 @@ fn a_signal_that_the_program_sends_to_its_group_does_not_come_back() {
     let output =
         run("trap 'echo got' USR1; trap exit PROF; kill -USR1 0; kill -PROF 1; sleep 30 & wait");
     assert_eq!(output.stdout, b"got\n", "{output:?}");
+}
+
+/// Returns a script that has `run` get SIGTERM once the program has become another user. That
+/// prints `saved` at the signal, and otherwise ends by itself after `seconds`.
+fn stopped_as_nobody(seconds: u32) -> String {
+    format!(
+        r#"coproc {{ read -r _; kill -TERM 1; }}; exec 3>&"${{COPROC[1]}}"
+        exec {AS_NOBODY} bash -c 'trap "echo saved; exit" TERM; echo >&3; sleep {seconds} & wait'"#
+    )
+}
+
+#[test]
+fn a_signal_reaches_a_program_of_another_user_without_the_capability_for_that() {
+    let output = run_behind(&FEW_CAPABILITIES, &stopped_as_nobody(60));
+    assert_eq!(output.stdout, b"saved\n", "{output:?}");
+    assert!(!records(&output).contains("cannot forward"), "{output:?}");
+}
+
+#[test]
+fn a_signal_that_cannot_be_forwarded_causes_a_warning() {
+    // Without `/proc`, the program's user is unknown.
+    let hiding = ["sh", "-c", r#"mount -t tmpfs none /proc; exec "$@""#, "sh"];
+    let output = run_behind(&[&hiding[..], &FEW_CAPABILITIES].concat(), &stopped_as_nobody(5));
+    assert!(records(&output).contains("logdrive: cannot forward SIGTERM"), "{output:?}");
+    assert!(records(&output).contains("CAP_KILL"), "{output:?}");
 }

@@ -109,3 +109,44 @@ pub(crate) fn send(pid: libc::pid_t, signal: c_int) -> io::Result<()> {
     // SAFETY: the call takes no pointers.
     if unsafe { libc::kill(pid, signal) } == 0 { Ok(()) } else { Err(io::Error::last_os_error()) }
 }
+
+/// Like [`send`], but also to a process that has changed its user. Without `CAP_KILL`, not even
+/// root may signal that, but it may become that user.
+pub(crate) fn send_to_any_user(pid: libc::pid_t, signal: c_int) -> io::Result<()> {
+    match send(pid, signal) {
+        Err(refused) if refused.raw_os_error() == Some(libc::EPERM) => {
+            let is_sent = user_of(pid).is_some_and(|user| send_as(user, pid, signal));
+            if is_sent { Ok(()) } else { Err(refused) }
+        }
+        result => result,
+    }
+}
+
+/// Returns the real user ID of a process.
+fn user_of(pid: libc::pid_t) -> Option<libc::uid_t> {
+    let status = std::fs::read(format!("/proc/{pid}/status")).ok()?;
+    // The first line has the process's name, which need not be UTF-8.
+    let status = String::from_utf8_lossy(&status);
+    let users = status.lines().find_map(|line| line.strip_prefix("Uid:"))?;
+    users.split_whitespace().next()?.parse().ok()
+}
+
+/// Sends `signal` from a child that becomes `user`. Returns whether that has worked.
+fn send_as(user: libc::uid_t, pid: libc::pid_t, signal: c_int) -> bool {
+    // SAFETY: the child makes only async-signal-safe calls, and never returns.
+    let child = unsafe { libc::fork() };
+    if child == 0 {
+        // SAFETY: the calls take no pointers.
+        unsafe {
+            let is_sent = libc::setuid(user) == 0 && libc::kill(pid, signal) == 0;
+            libc::_exit(c_int::from(!is_sent));
+        }
+    }
+
+    let mut status = 0;
+    // That user may stop the child, which must not hold up this process.
+    let options = libc::WUNTRACED;
+    // SAFETY: `status` is writable.
+    let is_known = child > 0 && unsafe { libc::waitpid(child, &raw mut status, options) } == child;
+    is_known && status == 0
+}

@@ -117,7 +117,7 @@ impl Ending {
     }
 }
 
-fn name_of(signal: c_int) -> String {
+pub(super) fn name_of(signal: c_int) -> String {
     let name = signal_hook::low_level::signal_name(signal);
     name.map_or_else(|| format!("signal {signal}"), str::to_owned)
 }

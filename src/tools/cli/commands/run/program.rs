@@ -13,9 +13,9 @@ use std::time::Duration;
 
 use libc::{SIGALRM, SIGCHLD, SIGCONT, SIGHUP, SIGKILL, SIGTSTP, SIGTTIN, SIGTTOU, c_int, pid_t};
 
-use super::ending::{Ending, Status};
+use super::ending::{self, Ending, Status};
 use super::events::{Events, Signal};
-use super::is_process_one;
+use super::{is_process_one, warn};
 use crate::primitives::clock::Clock;
 use crate::primitives::ids::Moment;
 use crate::sys::process::child;
@@ -34,6 +34,7 @@ pub(super) struct Program {
     is_suspended: bool,
     /// The signal that has asked this process to suspend itself, until the program has done so.
     suspension: Option<c_int>,
+    has_warned: bool,
 }
 
 /// Must be called by the main thread, which then also waits.
@@ -52,7 +53,7 @@ pub(super) fn start(mut command: Command, signals: Inherited, clock: Clock) -> i
     if may_separate && !is_process_one() {
         child::leave_group();
     }
-    Ok(Program { pid, clock, started_at, is_suspended: false, suspension: None })
+    Ok(Program { pid, clock, started_at, is_suspended: false, suspension: None, has_warned: false })
 }
 
 fn has_terminal() -> bool {
@@ -88,8 +89,18 @@ impl Program {
         }
 
         if self.lacks(signal) {
-            // It fails if the program has become another user, whom the sender could not signal.
-            let _not_permitted = forwarding::send(self.pid, signal.number);
+            self.forward(signal.number);
+        }
+    }
+
+    fn forward(&mut self, signal: c_int) {
+        let Err(error) = forwarding::send_to_any_user(self.pid, signal) else { return };
+        if !std::mem::replace(&mut self.has_warned, true) {
+            warn(&format!(
+                "cannot forward {} to the program: {error}; if it has changed its user, start \
+                 `logdrive run` as that user, or with CAP_KILL",
+                ending::name_of(signal)
+            ));
         }
     }
 
