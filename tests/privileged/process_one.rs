@@ -64,3 +64,37 @@ fn a_signal_that_cannot_be_forwarded_causes_a_warning() {
     assert!(records(&output).contains("logdrive: cannot forward SIGTERM"), "{output:?}");
     assert!(records(&output).contains("CAP_KILL"), "{output:?}");
 }
+
+/// Returns a script that starts a server behind `prefix`, and then does `afterwards`, as the shell
+/// of a Dockerfile's `CMD` might. The server does `on_term` at SIGTERM.
+fn shell_with_server(prefix: &str, on_term: &str, afterwards: &str) -> String {
+    let server = format!(r#"trap "{on_term}" TERM; echo >&3; while :; do sleep 0.02 & wait; done"#);
+    format!("exec 4>&1; read -r _ < <({prefix} bash -c '{server}' 3>&1 >&4); {afterwards}")
+}
+
+#[test]
+fn after_a_stop_the_remaining_processes_get_time_to_end() {
+    let stop = "kill -TERM 1; sleep 60 & wait";
+    for (capabilities, user) in [(&[][..], ""), (&FEW_CAPABILITIES, AS_NOBODY)] {
+        // Longer than the wait for a child's last lines.
+        let script = shell_with_server(user, "sleep 0.3; echo saved; exit", stop);
+        let output = run_behind(capabilities, &script);
+
+        assert_eq!((output.status.code(), &*output.stdout), (Some(143), &b"saved\n"[..]));
+        assert!(records(&output).contains("saved"), "{output:?}");
+        assert!(!records(&output).contains("killed"), "{output:?}");
+    }
+}
+
+#[test]
+fn a_process_that_outlasts_that_time_is_killed_and_the_last_record_says_so() {
+    let output = run(&shell_with_server("", "echo no", "kill -TERM 1; sleep 60 & wait"));
+    assert_eq!((output.status.code(), &*output.stdout), (Some(143), &b"no\n"[..]));
+    assert!(records(&output).contains("did not stop in time, and were killed"), "{output:?}");
+}
+
+#[test]
+fn without_a_stop_the_remaining_processes_are_only_killed() {
+    let output = run(&shell_with_server("", "echo asked", "exit 3"));
+    assert_eq!((output.status.code(), &*output.stdout), (Some(3), &b""[..]));
+}

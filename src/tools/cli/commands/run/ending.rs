@@ -42,6 +42,8 @@ pub(super) struct Ending {
     pub(super) is_requested: bool,
     pub(super) duration: Duration,
     pub(super) memory_peak_bytes: u64,
+    /// Whether other processes of the container have not obeyed a stop request in time.
+    pub(super) has_killed_others: bool,
     /// Whether a descendant can still write to the program's output.
     pub(super) is_output_open: bool,
     pub(super) console_loss: Option<ConsoleLoss>,
@@ -55,6 +57,7 @@ impl Ending {
             is_requested: false,
             duration: Duration::ZERO,
             memory_peak_bytes: 0,
+            has_killed_others: false,
             is_output_open: false,
             console_loss: None,
         }
@@ -91,6 +94,9 @@ impl Ending {
 
         let seconds = self.duration.as_secs_f64();
         let mut message = format!("{program} {how} after {seconds:.3} s");
+        if self.has_killed_others {
+            message += "; its remaining processes did not stop in time, and were killed";
+        }
         if self.is_output_open {
             message += "; the output of its remaining processes is not sent";
         }

@@ -121,6 +121,10 @@ impl Events {
         self.console_loss.max(abandoned)
     }
 
+    pub(super) fn has_any_stop_request(&self) -> bool {
+        !self.stop_requests.is_empty()
+    }
+
     pub(super) fn has_stop_request(&self, signal: c_int) -> bool {
         self.stop_requests.contains(&signal)
     }

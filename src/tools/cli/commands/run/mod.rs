@@ -16,6 +16,7 @@ mod copier;
 mod ending;
 mod events;
 mod logger;
+mod others;
 mod program;
 mod queue;
 mod tail;
@@ -40,7 +41,8 @@ use crate::tools::cli::commands::run::queue::Queue;
 
 /// The exit code for a failure of this command itself, as with `env`.
 const OWN_FAILURE: i32 = 125;
-/// How long the pipes are read after the program's end, for a child that ends just after it.
+/// How long the pipes are read after the program's end. A child such as `tee` may still have its
+/// last lines.
 const PIPES_TIMEOUT: Duration = Duration::from_millis(200);
 /// How long a blocked console delays the last record, and after a stop request the end.
 const CONSOLE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -111,12 +113,10 @@ fn supervise(arguments: &Arguments, inherited: Inherited) -> Result<Status, Box<
     // A request that the program has survived, such as one to reload, is none to give up.
     events.is_stopping = ending.is_requested;
 
-    // A child such as `tee` may still have the program's last lines.
-    events.wait_while(Some(PIPES_TIMEOUT), Events::is_copying);
     if is_process_one() {
-        program::kill_others(&mut events);
-        events.wait_while(Some(PIPES_TIMEOUT), Events::is_copying);
+        end_container(&mut ending, &mut events);
     }
+    events.wait_while(Some(PIPES_TIMEOUT), Events::is_copying);
 
     queue.lift_limit();
     for copier in &mut copiers {
@@ -127,6 +127,16 @@ fn supervise(arguments: &Arguments, inherited: Inherited) -> Result<Status, Box<
         finish_output(logger, &queue, &mut ending, &mut events);
     }
     Ok(ending.own_status())
+}
+
+/// Ends the processes that remain after the program.
+fn end_container(ending: &mut Ending, events: &mut Events) {
+    others::wait(events, PIPES_TIMEOUT);
+
+    if ending.is_requested || events.has_any_stop_request() {
+        ending.has_killed_others = !others::terminate(events);
+    }
+    others::kill(events);
 }
 
 /// Waits until the records are delivered, and the console has the rest of the output. Notes in

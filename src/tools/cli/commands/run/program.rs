@@ -9,9 +9,8 @@ use std::io;
 use std::os::unix::fs::OpenOptionsExt;
 use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::process::Command;
-use std::time::Duration;
 
-use libc::{SIGALRM, SIGCHLD, SIGCONT, SIGHUP, SIGKILL, SIGTSTP, SIGTTIN, SIGTTOU, c_int, pid_t};
+use libc::{SIGALRM, SIGCHLD, SIGCONT, SIGHUP, SIGTSTP, SIGTTIN, SIGTTOU, c_int, pid_t};
 
 use super::ending::{self, Ending, Status};
 use super::events::{Events, Signal};
@@ -21,8 +20,6 @@ use crate::primitives::ids::Moment;
 use crate::sys::process::child;
 use crate::sys::signal::forwarding::{self, Inherited};
 
-/// How long process 1 waits for the processes that it has killed. It cannot kill another user's.
-const KILL_TIMEOUT: Duration = Duration::from_secs(1);
 /// A terminal sends these to a whole process group.
 const FROM_TERMINAL: [c_int; 6] =
     [libc::SIGINT, libc::SIGQUIT, libc::SIGWINCH, SIGTSTP, SIGTTIN, SIGTTOU];
@@ -143,25 +140,11 @@ impl Program {
                 status,
                 duration: self.clock.moment().since(self.started_at),
                 memory_peak_bytes: change.memory_peak_bytes,
+                has_killed_others: false,
                 is_output_open: false,
                 console_loss: None,
             });
         }
         None
     }
-}
-
-/// Kills the other processes, as the kernel would at the end of process 1. Their rings become
-/// orphans, and their pipes end.
-pub(super) fn kill_others(events: &mut Events) {
-    let _none_left = forwarding::send(child::ALL, SIGKILL);
-
-    events.wait_while(Some(KILL_TIMEOUT), |_| {
-        while let Ok(change) = child::reap(child::ALL) {
-            if change.is_none() {
-                return true;
-            }
-        }
-        false
-    });
 }
