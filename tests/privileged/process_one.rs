@@ -98,3 +98,18 @@ fn without_a_stop_the_remaining_processes_are_only_killed() {
     let output = run(&shell_with_server("", "echo asked", "exit 3"));
     assert_eq!((output.status.code(), &*output.stdout), (Some(3), &b""[..]));
 }
+
+#[test]
+fn what_a_job_writes_to_the_streams_of_process_one_is_sent_once() {
+    let output = run("sh -c 'echo by-job >/proc/1/fd/1; echo job-failed >/proc/1/fd/2' &>/dev/null");
+    assert_eq!(output.stdout, b"by-job\n", "{output:?}");
+
+    // The command's own lines on standard error must not become records.
+    let lines = Vec::from_iter(records(&output).lines());
+    let count = |parts: [&str; 2]| {
+        lines.iter().filter(|line| parts.iter().all(|part| line.contains(part))).count()
+    };
+    assert_eq!([count(["by-job", "stdout"]), count(["job-failed", "stderr"])], [1, 1], "{lines:?}");
+    assert!(lines.len() == 4 && lines.contains(&"job-failed"), "{lines:?}");
+    assert!(!records(&output).contains("remaining processes"), "{lines:?}");
+}

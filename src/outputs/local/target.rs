@@ -21,6 +21,7 @@ use std::path::{Path, PathBuf};
 use std::{fmt, fs, io};
 
 use crate::outputs::local::{OpenLog, file};
+use crate::sys::fs::stream;
 
 const SYMBOLIC_LINKS_MAX: usize = 16;
 
@@ -50,8 +51,8 @@ impl LocalTarget {
     pub(crate) fn number(&self) -> Option<RawFd> {
         match self {
             Self::File(_) => None,
-            Self::Stdout => Some(libc::STDOUT_FILENO),
-            Self::Stderr => Some(libc::STDERR_FILENO),
+            Self::Stdout => Some(stream::standard(libc::STDOUT_FILENO)),
+            Self::Stderr => Some(stream::standard(libc::STDERR_FILENO)),
         }
     }
 
@@ -114,7 +115,7 @@ impl LocalTarget {
             Self::File(path) if !is_special(path) => file::probe(path),
             // Opening and closing a FIFO would end its reader.
             Self::File(_) => Ok(()),
-            _ if self.number().is_some_and(crate::sys::fs::stream::at_start::was_closed) => {
+            _ if self.number().is_some_and(stream::at_start::was_closed) => {
                 Err(io::Error::other(format!("{self} is closed")))
             }
             Self::Stdout | Self::Stderr => Ok(()),

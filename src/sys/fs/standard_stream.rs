@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 
 use crate::sys::fs::descriptor::{Descriptor, duplicate_high};
 use crate::sys::fs::file_id::FileId;
-use crate::sys::fs::stream::{access_mode, appends, borrow, was_opened_in_place};
+use crate::sys::fs::stream::{access_mode, appends, borrow, standard, was_opened_in_place};
 use crate::sys::process::fork;
 
 /// The major number of devices such as `/dev/ptmx`, each opening of which may be another terminal.
@@ -99,7 +99,7 @@ impl StandardStream {
 /// Returns whether a person is likely to be watching, because a standard stream is a terminal.
 pub(crate) fn is_interactive() -> bool {
     let numbers = [libc::STDIN_FILENO, libc::STDOUT_FILENO, libc::STDERR_FILENO];
-    numbers.into_iter().any(|number| borrow(number).is_terminal())
+    numbers.into_iter().any(|number| borrow(standard(number)).is_terminal())
 }
 
 /// A handle to the file, pipe or terminal that a standard stream referred to when the client was

@@ -6,7 +6,7 @@
 
 use std::fs::File;
 use std::io::{self, Write};
-use std::os::fd::AsRawFd;
+use std::os::fd::{AsRawFd, RawFd};
 use std::os::unix::fs::FileTypeExt;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
@@ -32,8 +32,12 @@ static AT_LOAD: extern "C" fn() = {
     note_at_load
 };
 
+fn number() -> RawFd {
+    stream::standard(libc::STDERR_FILENO)
+}
+
 fn fingerprint() -> u32 {
-    stream::fingerprint(libc::STDERR_FILENO).unwrap_or(CLOSED)
+    stream::fingerprint(number()).unwrap_or(CLOSED)
 }
 
 /// Opens `/dev/null` in place of standard input, output or error if they are closed. Otherwise one
@@ -68,20 +72,20 @@ pub(crate) fn write(bytes: &[u8]) -> io::Result<()> {
     if known != 0 && known != fingerprint() && !is_redirected() {
         return Err(io::Error::from_raw_os_error(libc::EBADF));
     }
-    stream::borrow(libc::STDERR_FILENO).write_all(bytes)
+    stream::borrow(number()).write_all(bytes)
 }
 
 /// Like `write`, but for an application's thread, which must neither hang nor get SIGPIPE.
 /// Fails if standard error has no reader, or is not writable within `timeout`.
 pub fn write_within(text: &str, timeout: Duration) -> io::Result<()> {
-    stream::write_when_ready(libc::STDERR_FILENO, text.as_bytes(), timeout, write)
+    stream::write_when_ready(number(), text.as_bytes(), timeout, write)
 }
 
 /// Returns whether descriptor 2 looks as if the application had redirected it to a log, as with
 /// `dup2` or `freopen`.
 fn is_redirected() -> bool {
-    let is_write_only = stream::access_mode(libc::STDERR_FILENO) == libc::O_WRONLY;
-    let is_reused = stream::was_opened_in_place(libc::STDERR_FILENO) || is_input_reused();
+    let is_write_only = stream::access_mode(number()) == libc::O_WRONLY;
+    let is_reused = stream::was_opened_in_place(number()) || is_input_reused();
     !is_reused && (is_write_only || looks_like_log())
 }
 
@@ -91,13 +95,13 @@ fn is_redirected_at_open() -> bool {
 }
 
 fn looks_like_log() -> bool {
-    let Ok(metadata) = stream::borrow(libc::STDERR_FILENO).metadata() else { return false };
+    let Ok(metadata) = stream::borrow(number()).metadata() else { return false };
     let kind = metadata.file_type();
     if !kind.is_file() {
         return kind.is_char_device() || kind.is_fifo();
     }
 
-    stream::appends(libc::STDERR_FILENO)
+    stream::appends(number())
         || stream::fingerprint(libc::STDOUT_FILENO) == Some(fingerprint())
 }
 

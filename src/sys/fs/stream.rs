@@ -6,6 +6,7 @@ use std::io;
 use std::mem::ManuallyDrop;
 use std::os::fd::{AsRawFd, FromRawFd, RawFd};
 use std::os::unix::fs::{FileTypeExt, MetadataExt};
+use std::sync::atomic::{AtomicI32, Ordering};
 use std::time::Duration;
 
 /// The default capacity of a pipe.
@@ -13,6 +14,37 @@ const PIPE_BYTES: usize = 64 << 10;
 /// How long to sleep before checking again whether a pipe has room for a whole write. `poll` cannot
 /// wait for a given amount of room.
 const ROOM_PAUSE: Duration = Duration::from_millis(1);
+
+/// The descriptors of standard input, output and error.
+static STANDARD: [AtomicI32; 3] = [AtomicI32::new(0), AtomicI32::new(1), AtomicI32::new(2)];
+
+/// Returns the descriptor of the standard stream `number`. Only the command ever moves one.
+pub(crate) fn standard(number: RawFd) -> RawFd {
+    // Relaxed: it changes only before the threads that use the stream start.
+    STANDARD[number as usize].load(Ordering::Relaxed)
+}
+
+/// Moves the standard stream `number` to another descriptor for good, and puts `stand_in` in its
+/// place.
+#[cfg(feature = "cli")]
+pub(crate) fn displace(number: RawFd, stand_in: &File) -> io::Result<()> {
+    let moved = std::os::fd::IntoRawFd::into_raw_fd(borrow(number).try_clone()?);
+    // Relaxed: see `standard`.
+    STANDARD[number as usize].store(moved, Ordering::Relaxed);
+
+    // SAFETY: both are open, and a standard stream has no owner.
+    unsafe { libc::dup2(stand_in.as_raw_fd(), number) };
+    Ok(())
+}
+
+/// Closes what [`displace`] has put in the places of standard output and error.
+#[cfg(feature = "cli")]
+pub(crate) fn remove_stand_ins() {
+    for number in [libc::STDOUT_FILENO, libc::STDERR_FILENO] {
+        // SAFETY: as in `displace`. It has no effect if the two numbers are equal.
+        unsafe { libc::dup2(standard(number), number) };
+    }
+}
 
 /// Wraps descriptor `number` in a `File` that is never closed. It is not duplicated, because
 /// closing the duplicate would release the application's `fcntl` locks on the file.
@@ -140,6 +172,6 @@ pub(crate) mod at_start {
         // A linker takes only the referenced objects from a library.
         std::hint::black_box(&CONSTRUCTOR);
         // Relaxed: written before `main`.
-        CLOSED.load(Ordering::Relaxed) & (1 << number) != 0
+        number <= libc::STDERR_FILENO && CLOSED.load(Ordering::Relaxed) & (1 << number) != 0
     }
 }

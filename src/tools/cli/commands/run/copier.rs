@@ -15,6 +15,7 @@ use libc::{POLLHUP, POLLIN, STDERR_FILENO, STDOUT_FILENO};
 
 use super::console::Console;
 use super::events::{Event, Events};
+use super::is_process_one;
 use super::queue::Queue;
 use crate::sys::fs::file_id::FileId;
 use crate::sys::fs::pipe;
@@ -32,24 +33,24 @@ pub(super) fn start_all(
     events: &mut Events,
 ) -> io::Result<Vec<Copier>> {
     let mut copiers = Vec::new();
-    let mut add = |stream, console| {
-        let (copier, writer) = Copier::start(stream, console, copiers.len(), queue, events)?;
+    let mut add = |stream, numbers: &[RawFd]| {
+        let (copier, writer) = Copier::start(stream, numbers, copiers.len(), queue, events)?;
         copiers.push(copier);
         io::Result::Ok(writer)
     };
 
     if have_one_place() {
         // Only a single pipe keeps the order.
-        let writer = add("combined", STDOUT_FILENO)?;
+        let writer = add("combined", &[STDOUT_FILENO, STDERR_FILENO])?;
         command.stdout(writer.try_clone()?).stderr(writer);
         return Ok(copiers);
     }
 
     if !at_start::was_closed(STDOUT_FILENO) {
-        command.stdout(add("stdout", STDOUT_FILENO)?);
+        command.stdout(add("stdout", &[STDOUT_FILENO])?);
     }
     if !at_start::was_closed(STDERR_FILENO) {
-        command.stderr(add("stderr", STDERR_FILENO)?);
+        command.stderr(add("stderr", &[STDERR_FILENO])?);
     }
     Ok(copiers)
 }
@@ -70,10 +71,10 @@ pub(super) struct Copier {
 }
 
 impl Copier {
-    /// Also returns the program's end of the pipe.
+    /// Starts one for the standard streams `numbers`. Also returns the program's end of the pipe.
     fn start(
         stream: &'static str,
-        console: RawFd,
+        numbers: &[RawFd],
         index: usize,
         queue: &Arc<Queue>,
         events: &mut Events,
@@ -83,13 +84,18 @@ impl Copier {
         // A program that changes its user must still be able to open `/dev/stdout`.
         let _unsupported = writer.set_permissions(Permissions::from_mode(0o622));
 
+        // In a container, cron jobs write to `/proc/1/fd/1`.
+        if is_process_one() {
+            numbers.iter().try_for_each(|number| stream::displace(*number, &writer))?;
+        }
+
         let reader = Arc::new(reader);
         let source =
             Source { pipe: Some(reader.clone()), index, queue: queue.clone(), rest: vec![] };
         let source = Arc::new(Mutex::new(source));
         let (wake_up, waker) = io::pipe()?;
 
-        let console = Console::new(console, &writer, events.notifier())?;
+        let console = Console::new(stream::standard(numbers[0]), &writer, events.notifier())?;
         let shared = source.clone();
         let ended = events.on_drop(Event::CopierEnded);
         events.copiers_running += 1;

@@ -27,7 +27,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::primitives::clock::Clock;
-use crate::sys::fs::stderr;
+use crate::sys::fs::{stderr, stream};
 use crate::sys::process::child;
 use crate::sys::signal::forwarding::Inherited;
 use crate::sys::signal::signals;
@@ -137,6 +137,9 @@ fn end_container(ending: &mut Ending, events: &mut Events) {
         ending.has_killed_others = !others::terminate(events);
     }
     others::kill(events);
+
+    // The pipes can end now.
+    stream::remove_stand_ins();
 }
 
 /// Waits until the records are delivered, and the console has the rest of the output. Notes in
