@@ -221,3 +221,13 @@ fn a_killed_run_takes_the_program_with_it_and_its_end_stays_unknown() {
     host.env.assert_no_slots(&host.env.ring_dir());
     assert_eq!(host.verdict(), "unknown");
 }
+
+#[test]
+fn it_works_under_a_small_limit_on_the_address_space() {
+    let host = Host::new();
+    let script = "ulimit -v 131072; exec $LOGDRIVE run -- seq 1000";
+    let output = host.command("bash").args(["-c", script]).output().unwrap();
+
+    assert_eq!((output.status.code(), text(&output.stderr)), (Some(0), ""));
+    assert_eq!((host.messages().len(), host.verdict().as_str()), (1001, "complete"));
+}

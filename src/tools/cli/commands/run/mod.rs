@@ -28,6 +28,7 @@ use std::time::Duration;
 
 use crate::primitives::clock::Clock;
 use crate::sys::fs::{stderr, stream};
+use crate::sys::memory::allocator;
 use crate::sys::process::child;
 use crate::sys::signal::forwarding::Inherited;
 use crate::sys::signal::signals;
@@ -50,6 +51,9 @@ const CONSOLE_TIMEOUT: Duration = Duration::from_secs(2);
 const WARNING_TIMEOUT: Duration = Duration::from_secs(1);
 
 pub(crate) fn run(arguments: &Arguments) -> ! {
+    // A limit on the address space is meant for the program, but applies to this process too.
+    allocator::share_one_arena();
+
     let inherited = Inherited::capture();
     // Threads inherit this mask. Only that of `Events` takes signals.
     let _blocked = signals::block_all();
