@@ -112,6 +112,17 @@ fn ctrl_z_suspends_the_job_and_the_program_can_read_the_terminal_afterwards() {
 }
 
 #[test]
+fn only_on_a_terminal_python_is_told_not_to_buffer_unless_the_caller_has_chosen() {
+    let host = Host::new();
+    let script = r#"show() { $LOGDRIVE run -- sh -c 'echo "${PYTHONUNBUFFERED-unset}." >>values'; }
+        show; PYTHONUNBUFFERED= show; show >/dev/null"#;
+    let (mut shell, _master) = on_terminal(&host, script);
+
+    assert!(await_exit(&mut shell).success());
+    assert_eq!(host.line_in("values"), "1.\n.\nunset.");
+}
+
+#[test]
 fn only_a_failure_is_an_error_and_run_ends_as_the_program_did() {
     let host = Host::new();
     let idle = "echo >ready; while :; do sleep 0.02; done";

@@ -4,7 +4,7 @@
 //! main thread can therefore take the rest of a pipe, in order, while the console blocks.
 
 use std::fs::{self, File, Permissions};
-use std::io::{self, PipeReader, PipeWriter, Read};
+use std::io::{self, IsTerminal, PipeReader, PipeWriter, Read};
 use std::os::fd::{AsRawFd, OwnedFd, RawFd};
 use std::os::unix::fs::PermissionsExt;
 use std::process::{Command, Stdio};
@@ -25,6 +25,7 @@ use crate::sys::thread;
 
 /// The default capacity of a pipe.
 const READ_BYTES: usize = 64 << 10;
+const PYTHON_UNBUFFERED: &str = "PYTHONUNBUFFERED";
 
 /// Gives `command` a pipe for each standard stream that is open, and starts their copiers.
 pub(super) fn start_all(
@@ -32,6 +33,12 @@ pub(super) fn start_all(
     queue: &Arc<Queue>,
     events: &mut Events,
 ) -> io::Result<Vec<Copier>> {
+    // Python would hold back its prints for a pipe, and lose them at a signal. A pseudo-terminal is
+    // no remedy: pagers would wait for keys from it, and curses would set its modes.
+    if io::stdout().is_terminal() && std::env::var_os(PYTHON_UNBUFFERED).is_none() {
+        command.env(PYTHON_UNBUFFERED, "1");
+    }
+
     let mut copiers = Vec::new();
     let mut add = |stream, numbers: &[RawFd]| {
         let (copier, writer) = Copier::start(stream, numbers, copiers.len(), queue, events)?;
