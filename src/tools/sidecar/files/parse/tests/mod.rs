@@ -195,6 +195,38 @@ fn ordinary_lines_are_not_joined() {
     assert_eq!(parse(TRACES, 999, text).texts, text.lines().collect::<Vec<_>>());
 }
 
+/// Checks that a text and a container's log are divided into `records`, with `traces`.
+#[track_caller]
+fn assert_records(records: &[&str]) {
+    let text = records.join("\n") + "\n";
+    assert_eq!(parse(TRACES, 999, &text).texts, records);
+
+    let wrapped: String = text.lines().map(|line| cri(&[&format!("stderr F {line}")])).collect();
+    assert_eq!(Feed::new(TRACES, 999).add(wrapped, Boundary::Final, 0), records);
+}
+
+#[test]
+fn an_indented_line_with_a_level_or_a_time_starts_a_record() {
+    assert_records(&["    INFO a,", "   ERROR b\n  more", " WARNING:shop:c", "CRITICAL d", "\tINFO"]);
+    assert_records(&["plain", " info: a", "error: b", " warn c", "  [ERROR] d", "    INFO: e"]);
+    assert_records(&["a", " 9:05:01 b", "  2026-12-23 10:00:00 c", "  [10:00:00] d"]);
+    assert_records(&["   0.001s  INFO a", "   0.002s ERROR b", "   120 WARN c"]);
+
+    let out = parse(TRACES, 999, "    INFO a\n   ERROR b\n   DEBUG c\n");
+    assert_eq!(out.severities, [Severity::Info, Severity::Error, Severity::Debug]);
+}
+
+#[test]
+fn keys_source_code_and_frame_numbers_are_neither_levels_nor_times() {
+    assert_records(&[
+        "counts {\n  error: 1,\n  INFO: 2,\n  warn: 3\n}",
+        "settings:\n  port: 80\n  debug: true",
+        "info: Shop[0]\n      Error: none\n      ERROR = 1\n  INFORMAL",
+        "Traceback (most recent call last):\n  File \"a.py\", line 1\n    DEBUG or f()\nKeyError: 1",
+        "thread 'main' panicked at a.rs:1:1:\nstack backtrace:\n  10: a::main\n  11:12 b",
+    ]);
+}
+
 #[test]
 fn start_patterns_are_globs_or_regular_expressions() {
     for pattern in ["[0-9][0-9]:*", r"^\d\d:", "[0-9]{2}:"] {
