@@ -228,6 +228,19 @@ fn keys_source_code_and_frame_numbers_are_neither_levels_nor_times() {
 }
 
 #[test]
+fn a_json_line_takes_no_continuation_and_waits_for_none() {
+    let object = r#"{"level":"error","msg":"a"}"#;
+    assert_records(&[object, "    at f (a.js:1:1)", object, "}", object, "{\n  \"a\": 1\n}"]);
+
+    let mut feed = Feed::new(TRACES, 999);
+    assert_eq!(feed.add(format!("{object}\n"), AT_END, 0), [object]);
+    assert_eq!(feed.add(format!("\n{object}\n\n"), Boundary::Final, 0), [object, object]);
+
+    let pieces = cri(&["stdout P {\"a\":", "stdout F 1}", "stdout F  b"]);
+    assert_eq!(parse(TRACES, 999, pieces).texts, ["{\"a\":1}", " b"]);
+}
+
+#[test]
 fn start_patterns_are_globs_or_regular_expressions() {
     for pattern in ["[0-9][0-9]:*", r"^\d\d:", "[0-9]{2}:"] {
         let out = parse(&format!("records = '{pattern}'"), 99, "12:00 a\nb 12:00\n\nc\n12:01 d\n");
