@@ -61,6 +61,9 @@ pub(crate) struct TailFlags {
     /// Character encoding of the files, such as latin1, gbk or utf-16le [default: utf-8]
     #[arg(long, value_name = "NAME", requires = "tail", help_heading = HEADING)]
     encoding: Option<String>,
+    /// Remove colours and other escape sequences, and keep only the last state of a progress bar
+    #[arg(long, requires = "tail", help_heading = HEADING)]
+    strip_escapes: bool,
 }
 
 impl TailFlags {
@@ -82,6 +85,7 @@ impl TailFlags {
             timestamp: flags.timestamp,
             timezone: flags.timezone,
             encoding: flags.encoding,
+            strip_escapes: flags.strip_escapes,
             ..Tail::default()
         })
     }
@@ -97,7 +101,8 @@ pub(crate) struct PipeFlags {
     /// Ship a multiline record after this long without a further line
     #[arg(long, value_name = "DURATION", default_value = "1s", help_heading = PIPE_HEADING)]
     flush_timeout: String,
-    /// How to parse each record
+    /// How to parse each record. Except with text, escape sequences and the earlier states of a
+    /// progress bar are removed
     #[arg(long, value_name = "FORMAT", default_value = "json", help_heading = PIPE_HEADING)]
     parse: Parse,
     /// Use each record's own timestamp: auto, none, or a strftime format [default: that of a JSON
@@ -124,6 +129,7 @@ impl PipeFlags {
             timestamp: flags.timestamp,
             timezone: flags.timezone,
             encoding: flags.encoding,
+            strip_escapes: flags.parse != Parse::Text,
             ..Tail::default()
         };
         section.format(None)
@@ -160,6 +166,8 @@ pub(crate) struct Tail {
     timestamp: Option<String>,
     timezone: Option<String>,
     encoding: Option<String>,
+    #[serde(default)]
+    strip_escapes: bool,
     deleted_bytes_max: Option<String>,
     /// The globs that the configuration before a reload has followed too.
     #[serde(skip)]
@@ -329,7 +337,7 @@ impl Tail {
             sends_types: client.is_none_or(|client| AdapterApi::of(client).options().sends_types),
             message_field: self.message_field.clone(),
             level_field: self.level_field.clone(),
-            pipe: None,
+            strips_escapes: self.strip_escapes,
         })
     }
 }

@@ -12,14 +12,20 @@ use crate::tools::sidecar::files::{Now, checkpoint, config};
 
 const RECORD_BYTES_MAX: usize = 128;
 
-static FORMATS: LazyLock<[Format; 4]> = LazyLock::new(|| {
-    ["", "records = 'traces'\ntimestamp = 'auto'", "parse = 'json'", "encoding = 'latin1'"].map(
-        |options| {
-            let tail: config::Tail =
-                toml::from_str(&format!("path = '/a'\n{options}")).expect("valid TOML");
-            tail.rules(None).expect("valid options").remove(0).format
-        },
-    )
+const OPTIONS: [&str; 5] = [
+    "",
+    "records = 'traces'\ntimestamp = 'auto'",
+    "parse = 'json'",
+    "encoding = 'latin1'",
+    "records = 'traces'\nstrip_escapes = true",
+];
+
+static FORMATS: LazyLock<[Format; OPTIONS.len()]> = LazyLock::new(|| {
+    OPTIONS.map(|options| {
+        let tail: config::Tail =
+            toml::from_str(&format!("path = '/a'\n{options}")).expect("valid TOML");
+        tail.rules(None).expect("valid options").remove(0).format
+    })
 });
 
 struct SizeCheck;
@@ -55,6 +61,7 @@ pub fn log_file(file: &[u8]) {
                 offset: offset as u64,
                 bytes,
                 boundary,
+                pipe: None,
             };
             offset += parser.parse(input, format, &mut progress, &mut SizeCheck, now);
             assert!(offset <= end);

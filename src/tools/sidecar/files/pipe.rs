@@ -7,8 +7,8 @@ use std::sync::Arc;
 use crate::primitives::ids::Moment;
 use crate::record::{Record, Severity, Structured};
 use crate::tools::sidecar::files::parse::emitter::Sink;
-use crate::tools::sidecar::files::parse::encoding::PREFIX_BYTES;
-use crate::tools::sidecar::files::parse::{Boundary, Format, Input, Parser, Progress};
+use crate::tools::sidecar::files::parse::encoding::{PREFIX_BYTES, uses_cr};
+use crate::tools::sidecar::files::parse::{Boundary, Format, Input, Parser, Pipe, Progress};
 use crate::tools::sidecar::files::{Now, ReadTimes};
 
 /// Receives each record.
@@ -17,6 +17,7 @@ pub(crate) type Emit<'a> = &'a dyn Fn(Severity, Structured<'_>);
 pub(crate) struct PipeParser {
     parser: Parser,
     format: Format,
+    pipe: Pipe,
     progress: Progress,
     /// The first bytes of the pipe, which give its encoding.
     prefix: Vec<u8>,
@@ -34,7 +35,8 @@ impl PipeParser {
     pub(crate) fn new(stream: &'static str, format: Format, text_bytes_max: usize) -> Self {
         Self {
             parser: Parser::new(text_bytes_max),
-            format: Format { pipe: Some(stream), ..format },
+            format,
+            pipe: Pipe { stream, redraws: false },
             progress: Progress::default(),
             prefix: Vec::new(),
             offset: 0,
@@ -47,6 +49,11 @@ impl PipeParser {
 
     /// Emits the records that are complete with `bytes`, which were read at `read`.
     pub(crate) fn feed(&mut self, bytes: &[u8], read: Now, emit: Emit<'_>) {
+        // Lines that end with a carriage return come several at once, and a line's states singly.
+        if self.prefix.is_empty() && self.format.strips_escapes {
+            self.pipe.redraws = bytes.starts_with(b"\r") || !uses_cr(bytes, bytes);
+        }
+
         let room = PREFIX_BYTES - self.prefix.len();
         self.prefix.extend_from_slice(&bytes[..room.min(bytes.len())]);
 
@@ -88,6 +95,7 @@ impl PipeParser {
             offset: self.offset,
             bytes: &self.pending,
             boundary,
+            pipe: Some(self.pipe),
         };
         let mut sink = TimedSink {
             emit,

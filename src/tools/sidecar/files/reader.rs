@@ -257,7 +257,7 @@ impl Reader {
         let location = first.location.as_deref().unwrap_or(path);
         let links = &|| session.links.get_or_init(|| symlinks::follow(path, location)).clone();
         let pod = session.pod.as_deref();
-        let input = Input { path, links, pod, prefix, offset, bytes, boundary };
+        let input = Input { path, links, pod, prefix, offset, bytes, boundary, pipe: None };
 
         let emitted = self.parser.counts.emitted;
         let progress = &mut session.progress;

@@ -13,9 +13,11 @@ use std::ops::Range;
 use memchr::memchr_iter;
 
 use crate::primitives::clock;
+use crate::tools::sidecar::files::parse::Format;
 use crate::tools::sidecar::files::parse::json::{Members, Value};
 use crate::tools::sidecar::files::parse::lines::without_line_ending;
-use crate::tools::sidecar::files::parse::multiline::{Continuation, Multiline, Trace};
+use crate::tools::sidecar::files::parse::multiline::{Continuation, Trace};
+use crate::tools::sidecar::files::parse::terminal::{self, Position};
 
 pub(crate) const STREAMS: [&str; 2] = ["stdout", "stderr"];
 /// The number of lines sampled to decide whether a file at an unknown path is a container log.
@@ -73,6 +75,7 @@ pub(crate) struct Joiner {
     pub(crate) records: Vec<Joined>,
     texts: [Vec<u8>; 2],
     line: Vec<u8>,
+    clean: Vec<u8>,
 }
 
 impl Joiner {
@@ -103,10 +106,11 @@ impl Joiner {
     pub(crate) fn join(
         &mut self,
         input: &[u8],
-        records: &Multiline,
+        format: &Format,
         mut resumed: [Option<Continuation>; 2],
         is_last: bool,
     ) {
+        let records = &format.records;
         self.records.clear();
         for text in &mut self.texts {
             text.clear();
@@ -121,11 +125,12 @@ impl Joiner {
             start = end;
             let entry = &input[span.clone()];
             let entry = entry.strip_suffix(b"\n").unwrap_or(entry);
-            let (envelope, line) =
+            let (envelope, printed) =
                 parse_entry(entry, &mut self.line).unwrap_or((Envelope::default(), entry));
 
             let text = &mut self.texts[envelope.stream];
             if let Some(last) = latest[envelope.stream].map(|index| &mut self.records[index]) {
+                let line = shown(printed, Position::Later, format, &mut self.clean);
                 let was_partial = last.envelope.is_partial;
                 if was_partial
                     || records.continues(
@@ -149,6 +154,7 @@ impl Joiner {
                 last.is_open = false;
             }
 
+            let line = shown(printed, Position::First, format, &mut self.clean);
             latest[envelope.stream] = Some(self.records.len());
             text.extend_from_slice(line);
             let text = text.len() - line.len()..text.len();
@@ -185,6 +191,12 @@ impl Joiner {
         }
         None
     }
+}
+
+/// Cleans the text of an entry if `format` asks for that.
+#[inline]
+fn shown<'a>(text: &'a [u8], position: Position, format: &Format, out: &'a mut Vec<u8>) -> &'a [u8] {
+    if format.strips_escapes { terminal::clean(text, position, out) } else { text }
 }
 
 /// Returns whether `input` looks like the start of a CRI or Docker log entry whose line feed has

@@ -72,7 +72,7 @@ pub(crate) struct Charset {
     /// The length of the byte order mark.
     pub(crate) bom_bytes: usize,
     /// Whether lines end with a carriage return alone.
-    uses_cr: bool,
+    pub(crate) uses_cr: bool,
 }
 
 impl Charset {

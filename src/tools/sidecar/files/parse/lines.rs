@@ -4,13 +4,17 @@
 use memchr::memchr;
 
 use crate::tools::sidecar::files::parse::multiline::{Continuation, Multiline, Trace};
+use crate::tools::sidecar::files::parse::terminal::{self, Position};
 
 /// Splits text into records according to the multiline mode and the size limit.
-#[derive(Clone, Copy)]
 pub(crate) struct Splitter<'a> {
     pub(crate) records: &'a Multiline,
     /// Longer records are split into parts.
     pub(crate) bytes_max: usize,
+    /// Whether the text needs [`terminal::clean`].
+    pub(crate) cleans: bool,
+    /// Holds the clean text of one record.
+    pub(crate) clean: &'a mut Vec<u8>,
 }
 
 impl Splitter<'_> {
@@ -24,7 +28,7 @@ impl Splitter<'_> {
     /// number of parts already emitted of the unfinished record. So does `continuation`: if there
     /// are such parts, which further lines may join that record.
     pub(crate) fn split(
-        self,
+        &mut self,
         text: &[u8],
         flush: bool,
         parts: &mut u32,
@@ -35,26 +39,37 @@ impl Splitter<'_> {
         while at < text.len() {
             let rest = &text[at..];
             let line_end = memchr(b'\n', rest).map(|at| at + 1);
+            if line_end.is_none() && !flush && rest.len() <= self.bytes_max {
+                break;
+            }
+
             let line = without_line_ending(&rest[..line_end.unwrap_or(rest.len())]);
-            let current = continuation.unwrap_or_else(|| self.records.continuation(line));
+            let current = self.begin_record(line, *continuation);
             let (end, is_complete) = match line_end {
                 Some(end) if current == Continuation::Nothing => (end, true),
                 Some(end) => self.first_record(rest, end, current, flush),
                 None => (rest.len(), flush),
             };
 
-            let record = self.trim(&rest[..end]);
+            let record = self.records.trim(&rest[..end]);
+            let position = if *parts == 0 { Position::First } else { Position::Later };
             let wants_more = if record.len() > self.bytes_max {
                 let part = &record[..character_boundary(record, self.bytes_max)];
                 at += part.len();
                 *continuation = Some(current);
                 *parts = parts.saturating_add(1);
-                emit(part, record, *parts)
+                if self.cleans {
+                    let part = terminal::clean(part, position, self.clean);
+                    emit(part, part, *parts)
+                } else {
+                    emit(part, record, *parts)
+                }
             } else if is_complete {
                 at += end;
                 *continuation = None;
                 let earlier = std::mem::take(parts);
                 let part = if earlier > 0 { earlier.saturating_add(1) } else { 0 };
+                let record = self.cleaned(record, position);
                 emit(record, record, part)
             } else {
                 false
@@ -66,19 +81,32 @@ impl Splitter<'_> {
         at
     }
 
-    /// Removes the line ending, and blank lines after a stack trace.
-    pub(crate) fn trim(self, record: &[u8]) -> &[u8] {
-        let mut record = without_line_ending(record);
-        while matches!(self.records, Multiline::Traces) && record.ends_with(b"\n") {
-            record = without_line_ending(record);
+    /// Returns which lines may join the record that begins with `line`, unless that is `known`.
+    #[inline]
+    fn begin_record(&mut self, line: &[u8], known: Option<Continuation>) -> Continuation {
+        let shown = if self.cleans { terminal::clean(line, Position::First, self.clean) } else { line };
+        match known {
+            Some(known) => known,
+            // A pattern may expect escape sequences.
+            None if self.cleans && self.records.matches(line) => Continuation::UntilMatch,
+            None => self.records.continuation(shown),
         }
-        record
+    }
+
+    #[inline]
+    fn cleaned<'t>(&'t mut self, record: &'t [u8], position: Position) -> &'t [u8] {
+        if !self.cleans {
+            return record;
+        }
+
+        let clean = terminal::clean(record, position, self.clean);
+        if matches!(self.records, Multiline::Traces) { self.records.trim(clean) } else { clean }
     }
 
     /// The length so far of the multiline record whose first line ends at `end`, and whether it is
-    /// complete.
+    /// complete. That line was passed to [`Splitter::begin_record`].
     fn first_record(
-        self,
+        &mut self,
         text: &[u8],
         mut end: usize,
         continuation: Continuation,
@@ -94,8 +122,13 @@ impl Splitter<'_> {
                 None => return (end, flush),
             };
 
-            let record = without_line_ending(&text[..end]);
-            let line = without_line_ending(&rest[..length]);
+            let mut record = without_line_ending(&text[..end]);
+            let mut line = without_line_ending(&rest[..length]);
+            if self.cleans {
+                let Some(clean) = add_clean_line(self.records, line, self.clean) else { break };
+                (record, line) = clean;
+            }
+
             if !self.records.continues(continuation, &mut trace, record, line) {
                 break;
             }
@@ -103,6 +136,22 @@ impl Splitter<'_> {
         }
         (end, true)
     }
+}
+
+/// Adds the clean `line` to the clean `record`, and returns the two. Returns `None` if the raw line
+/// shows that it starts another record.
+fn add_clean_line<'a>(
+    records: &Multiline,
+    line: &[u8],
+    record: &'a mut Vec<u8>,
+) -> Option<(&'a [u8], &'a [u8])> {
+    let end = record.len();
+    record.push(b'\n');
+    let is_redrawn = terminal::push_line(line, Position::Later, record);
+
+    let is_progress_bar = is_redrawn && matches!(records, Multiline::Traces);
+    let starts_record = is_progress_bar || records.matches(line);
+    (!starts_record).then(|| (&record[..end], &record[end + 1..]))
 }
 
 pub(crate) fn without_line_ending(line: &[u8]) -> &[u8] {

@@ -89,6 +89,7 @@ impl Feed {
             offset: self.offset as u64,
             bytes,
             boundary,
+            pipe: None,
         };
         let now = Now { moment: Moment(0).after(Duration::from_secs(second)), wall: self.wall };
         self.offset +=
@@ -241,6 +242,30 @@ fn a_json_line_takes_no_continuation_and_waits_for_none() {
 }
 
 #[test]
+fn escape_sequences_are_removed_only_on_request_and_then_before_lines_are_joined() {
+    let trace = "Traceback (most recent call last):\n  File \"a.py\", line 1, in f\nKeyError: 1";
+    let coloured = String::from_iter(trace.lines().map(|line| format!("\x1b[31m{line}\x1b[0m\n")));
+    let text = format!("{coloured}\rcopy 10%\rcopy 100%\n");
+    assert_eq!(parse("", 999, &text).texts, Vec::from_iter(text.split_terminator('\n')));
+
+    let wrapped = text.split_terminator('\n').map(|line| cri(&[&format!("stdout F {line}")]));
+    for text in [String::from_iter(wrapped), text.clone()] {
+        let out = parse("records = 'traces'\nstrip_escapes = true", 999, text);
+        assert_eq!(out.texts, [trace, "copy 100%"]);
+        assert_eq!(out.severities, [Severity::Error, Severity::Info]);
+    }
+}
+
+#[test]
+fn a_pattern_matches_a_line_with_or_without_its_escape_sequences() {
+    for pattern in [r"^\d\d:", r"^\x1b\[2m\d"] {
+        let options = format!("records = '{pattern}'\nstrip_escapes = true");
+        let out = parse(&options, 99, "\x1b[2m12:00\x1b[0m a\nb\n\rc\n\x1b[2m12:01\x1b[0m d\n");
+        assert_eq!(out.texts, ["12:00 a\nb\nc", "12:01 d"], "{pattern}");
+    }
+}
+
+#[test]
 fn start_patterns_are_globs_or_regular_expressions() {
     for pattern in ["[0-9][0-9]:*", r"^\d\d:", "[0-9]{2}:"] {
         let out = parse(&format!("records = '{pattern}'"), 99, "12:00 a\nb 12:00\n\nc\n12:01 d\n");
@@ -362,14 +387,20 @@ fn field_names_and_severity_detection_are_configurable() {
     assert_eq!(out.details, ["INFO 5"]);
 }
 
-const OPTIONS: [&str; 5] =
-    ["", TRACES, "parse = 'json'", "encoding = 'gbk'", "encoding = 'utf-16le'"];
+const OPTIONS: [&str; 6] = [
+    "",
+    TRACES,
+    "parse = 'json'",
+    "encoding = 'gbk'",
+    "encoding = 'utf-16le'",
+    "records = 'traces'\nstrip_escapes = true",
+];
 
 proptest! {
     #[test]
     fn any_bytes_are_consumed_completely(
         options in prop::sample::select(&OPTIONS[..]),
-        bytes in prop::string::bytes_regex(r#"(?s-u:.|\n|\r|\x00| |\{"log":"|"\}|\\u|1970-01-01T00:00:09Z std(out|err) [FP] ){0,60}"#).unwrap(),
+        bytes in prop::string::bytes_regex(r#"(?s-u:.|\n|\r|\x00|\x1b\[| |\{"log":"|"\}|\\u|1970-01-01T00:00:09Z std(out|err) [FP] ){0,60}"#).unwrap(),
         cut in 0..200_usize,
     ) {
         let mut feed = Feed::new(options, 16);
