@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use crate::primitives::ids::Moment;
 use crate::record::{Record, Severity, Structured};
+use crate::tools::sidecar::files::parse::burst::PAUSE_MIN;
 use crate::tools::sidecar::files::parse::emitter::Sink;
 use crate::tools::sidecar::files::parse::encoding::{PREFIX_BYTES, uses_cr};
 use crate::tools::sidecar::files::parse::{Boundary, Format, Input, Parser, Pipe, Progress};
@@ -24,9 +25,9 @@ pub(crate) struct PipeParser {
     /// The number of bytes before `pending`.
     offset: u64,
     pending: Vec<u8>,
-    /// When the first and the last of the pending bytes were read, in Unix nanoseconds.
+    /// When the first of the pending bytes was read, in Unix nanoseconds.
     first_read: u64,
-    last_read: u64,
+    last_read: Now,
     read_times: ReadTimes,
 }
 
@@ -36,13 +37,13 @@ impl PipeParser {
         Self {
             parser: Parser::new(text_bytes_max),
             format,
-            pipe: Pipe { stream, redraws: false },
+            pipe: Pipe { stream, redraws: false, pause: 0 },
             progress: Progress::default(),
             prefix: Vec::new(),
             offset: 0,
             pending: Vec::new(),
             first_read: 0,
-            last_read: 0,
+            last_read: Now { moment: Moment::default(), wall: 0 },
             read_times: ReadTimes::default(),
         }
     }
@@ -60,7 +61,14 @@ impl PipeParser {
         if self.pending.is_empty() {
             self.first_read = read.wall;
         }
-        self.last_read = read.wall;
+
+        // UTF-16 may have a NUL after the line feed.
+        let starts_line = matches!(self.pending[..], [.., b'\n'] | [.., b'\n', 0]);
+        if starts_line && read.moment.since(self.last_read.moment) >= PAUSE_MIN {
+            self.pipe.pause = self.offset + self.pending.len() as u64;
+        }
+
+        self.last_read = read;
         self.pending.extend_from_slice(bytes);
 
         self.parse(Boundary::EndOfFile { flush: false }, read.moment, emit);
@@ -100,11 +108,11 @@ impl PipeParser {
         let mut sink = TimedSink {
             emit,
             record_read: self.first_read,
-            last_read: self.last_read,
+            last_read: self.last_read.wall,
             read_times: &mut self.read_times,
         };
 
-        let now = Now { moment, wall: self.last_read };
+        let now = Now { moment, wall: self.last_read.wall };
         let consumed = self.parser.parse(input, &self.format, &mut self.progress, &mut sink, now);
 
         self.first_read = sink.record_read;

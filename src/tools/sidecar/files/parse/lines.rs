@@ -1,8 +1,11 @@
 //! Splits plain text into records. An unfinished record is not consumed: it is read again later, so
 //! that one offset is enough to resume from.
 
+use std::ops::Range;
+
 use memchr::memchr;
 
+use crate::tools::sidecar::files::parse::burst::Burst;
 use crate::tools::sidecar::files::parse::multiline::{Continuation, Multiline, Trace};
 use crate::tools::sidecar::files::parse::terminal::{self, Position};
 
@@ -15,29 +18,32 @@ pub(crate) struct Splitter<'a> {
     pub(crate) cleans: bool,
     /// Holds the clean text of one record.
     pub(crate) clean: &'a mut Vec<u8>,
+    /// If bursts join lines, the offset in the text of the last line that has followed a pause.
+    pub(crate) pause: Option<usize>,
 }
 
 impl Splitter<'_> {
-    /// Splits `text` into records, and long records into parts. Calls `emit` for each until it
-    /// returns false, and returns the number of bytes consumed.
+    /// Splits a `span` of `text` into records, and long records into parts. Calls `emit` for each
+    /// until it returns false, and returns the number of bytes consumed.
     ///
     /// `emit` receives the text of the part, the record from that part to its end, and the part
     /// number, which is 0 for a record that is not split.
     ///
-    /// With `flush`, the end of `text` also ends a record. `parts` carries state between calls: the
+    /// With `flush`, the end of `span` also ends a record. `parts` carries state between calls: the
     /// number of parts already emitted of the unfinished record. So does `continuation`: if there
     /// are such parts, which further lines may join that record.
     pub(crate) fn split(
         &mut self,
         text: &[u8],
+        span: Range<usize>,
         flush: bool,
         parts: &mut u32,
         continuation: &mut Option<Continuation>,
         mut emit: impl FnMut(&[u8], &[u8], u32) -> bool,
     ) -> usize {
-        let mut at = 0;
-        while at < text.len() {
-            let rest = &text[at..];
+        let mut at = span.start;
+        while at < span.end {
+            let rest = &text[at..span.end];
             let line_end = memchr(b'\n', rest).map(|at| at + 1);
             if line_end.is_none() && !flush && rest.len() <= self.bytes_max {
                 break;
@@ -47,7 +53,10 @@ impl Splitter<'_> {
             let current = self.begin_record(line, *continuation);
             let (end, is_complete) = match line_end {
                 Some(end) if current == Continuation::Nothing => (end, true),
-                Some(end) => self.first_record(rest, end, current, flush),
+                Some(end) => {
+                    let burst = self.pause.map(|pause| Burst::new(pause.saturating_sub(at)));
+                    self.first_record(rest, end, current, burst, flush)
+                }
                 None => (rest.len(), flush),
             };
 
@@ -78,7 +87,7 @@ impl Splitter<'_> {
                 break;
             }
         }
-        at
+        at - span.start
     }
 
     /// Returns which lines may join the record that begins with `line`, unless that is `known`.
@@ -110,6 +119,7 @@ impl Splitter<'_> {
         text: &[u8],
         mut end: usize,
         continuation: Continuation,
+        mut burst: Option<Burst>,
         flush: bool,
     ) -> (usize, bool) {
         let mut trace = Trace::default();
@@ -129,8 +139,15 @@ impl Splitter<'_> {
                 (record, line) = clean;
             }
 
-            if !self.records.continues(continuation, &mut trace, record, line) {
+            let continues = match &mut burst {
+                Some(burst) => burst.continues(&mut trace, record, line, end),
+                None => self.records.continues(continuation, &mut trace, record, line),
+            };
+            if !continues {
                 break;
+            }
+            if let Some(end) = burst.as_ref().and_then(Burst::revised_end) {
+                return (end, true);
             }
             end += length;
         }

@@ -1,11 +1,9 @@
 //! Formats that have their level in a fixed place.
 
-use super::{of_name, text};
+use super::{POSTGRES_PREFIX_BYTES, of_name, text};
 use crate::record::Severity;
 use crate::tools::sidecar::time::{RawTimestamp, ZoneSuffix, after_iso_time, split_digits};
 
-/// Room for PostgreSQL's longest user and database names, and for the level after them.
-const POSTGRES_PREFIX_BYTES: usize = 192;
 /// The columns of `csvlog` between the time and the level.
 const POSTGRES_COLUMNS: usize = 10;
 

@@ -18,6 +18,7 @@
 
 mod formats;
 mod text;
+pub(crate) mod unstated;
 
 use memchr::memmem::find;
 
@@ -42,6 +43,8 @@ const FIELDS: [(&str, u8); 12] = [
     ("log_level", 3),
     ("error_severity", 4),
 ];
+/// Room for PostgreSQL's longest user and database names, and for the level after them.
+pub(super) const POSTGRES_PREFIX_BYTES: usize = 192;
 const NESTED_RANK: u8 = 5;
 const OTEL_NAMES: [&[u8]; 6] = [b"trace", b"debug", b"info", b"warn", b"error", b"fatal"];
 

@@ -103,3 +103,112 @@ fn a_redrawn_line_that_never_ends_is_sent_after_five_timeouts_but_no_other() {
     program.print(13_000, "\n\x1b[1mhalf a li");
     assert_eq!(program.wait_until(99_000).len(), 3);
 }
+
+/// Checks that each of `events`, which are printed at once, is a record.
+#[track_caller]
+fn assert_burst(events: &[&str]) {
+    let found = records(&[], &[&(events.join("\n") + "\n")]);
+    let texts = Vec::from_iter(found.iter().map(|it| it.split_once('|').unwrap().1));
+    assert_eq!(texts, events);
+}
+
+#[test]
+fn lines_without_a_header_join_an_error_only_if_they_come_with_it() {
+    assert_eq!(records(&[], &["ERROR a\nb\n\nc\n", "d\n"]), ["ERROR|ERROR a\nb\n\nc", "INFO|d"]);
+    assert_eq!(records(&[], &["ERROR a\n", "\nb\n"]), ["ERROR|ERROR a", "INFO|b"]);
+    assert_eq!(records(&[], &["ERROR a\nb", "c\n"]), ["ERROR|ERROR a\nbc"]);
+    assert_eq!(records(&[], &["ERROR a\n", "b", "c\n"]), ["ERROR|ERROR a", "INFO|bc"]);
+
+    for (millis, count) in [(9, 1), (10, 2)] {
+        let mut program = Program::new(&["--encoding=utf-16le"]);
+        for (millis, line) in [(0, "WARN ä\n"), (millis, "b\n")] {
+            program.print(millis, Vec::from_iter(line.encode_utf16().flat_map(u16::to_le_bytes)));
+        }
+        assert_eq!(program.end().len(), count, "after {millis} ms");
+    }
+}
+
+#[test]
+fn lines_or_a_pattern_decide_without_the_times() {
+    for flag in ["--records=lines", r"--records=^\d"] {
+        assert_eq!(records(&[flag], &["ERROR a\nb\n"]), ["ERROR|ERROR a", "INFO|b"]);
+    }
+    assert_eq!(records(&["--records=^[A-Z]"], &["INFO a\n", "b\n"]), ["INFO|INFO a\nb"]);
+}
+
+#[test]
+fn an_ordinary_record_takes_lines_only_if_it_announces_them() {
+    assert_burst(&["INFO a", "b", "c:", "d", "INFO e:\nf", "10:00:00 INF\ng", "10:00:00 h:\ni"]);
+    assert_burst(&["INFO no error", "a", "Array\n(\n    b\n)", "level=error msg=a", "b"]);
+}
+
+#[test]
+fn another_event_in_the_burst_stays_apart() {
+    for other in [
+        "10:00:00 b",
+        "INFO b",
+        "    INFO b",
+        "{\"a\":1}",
+        "1799069309: b",
+        "GET /cart 200",
+        "panic: b",
+        "a.py:1: FutureWarning: b",
+    ] {
+        assert_burst(&["ERROR a", other]);
+    }
+    assert_burst(&["ERROR a\njava.io.IOException\n\tat a.B.c(B.java:1)", "b: c"]);
+    assert_burst(&["WARN a\n  b\nState: c\n  d", "e"]);
+}
+
+#[test]
+fn much_output_after_a_warning_does_not_join_it() {
+    for (lines, count) in [(32, 1), (33, 34)] {
+        let text = String::from("WARN a\n") + &"row\n".repeat(lines);
+        assert_eq!(records(&[], &[&text]).len(), count);
+        assert_eq!(records(&[], &[&text]).concat().matches("row").count(), lines);
+    }
+}
+
+#[test]
+fn a_later_stack_trace_neither_takes_nor_changes_the_level_of_another_line() {
+    let python = "Traceback (most recent call last):\n  File \"a.py\", line 1, in f\nKeyError: 1";
+    let java = "java.io.IOException: reset\n\tat a.B.c(B.java:1)";
+    let go = "goroutine 1 [running]:\nmain.main()\n\ta.go:1 +0x1";
+    for (line, level, trace) in [("WARN a", "WARN", python), ("INFO a", "INFO", java), ("a", "INFO", go)] {
+        let found = records(&[], &[&format!("{line}\n"), &format!("{trace}\n")]);
+        assert_eq!(found, [format!("{level}|{line}"), format!("ERROR|{trace}")]);
+    }
+
+    assert_eq!(records(&[], &["ERROR a\n", java]), [format!("ERROR|ERROR a\n{java}")]);
+    assert_burst(&[&format!("WARN a\n{python}\nmore of its message"), "INFO b", python]);
+}
+
+#[test]
+fn the_details_of_postgresql_and_the_second_line_of_java_logging_join_their_header() {
+    let report = |label| format!("2027-01-04 13:28:17.425 UTC [7] {label}:  a");
+    let error = ["ERROR", "DETAIL", "STATEMENT"].map(report).join("\n");
+    assert_burst(&[&error, &report("LOG"), "INFO b", &report("HINT")]);
+
+    let java = "Jan 04, 2027 3:26:16 PM shop.Export run\nSEVERE: aborted";
+    assert_eq!(records(&[], &[java]), [format!("ERROR|{java}")]);
+    assert_burst(&[java, "INFO: a", "Jan 04, 2027 3:26:16 PM the export has begun", "ERROR: a"]);
+}
+
+#[test]
+fn a_report_without_a_level_gets_one() {
+    for (level, text) in [
+        ("ERROR", "Cannot read the cart\n    at JSON.parse (<anonymous>)\n    at /a.js:1:2"),
+        ("ERROR", "shop.Declined: order 1\n\tat shop.Shop.pay(Unknown Source)"),
+        ("ERROR", "a.rb:1:in `f': no (Declined)\n\tfrom a.rb:2:in `g'"),
+        ("ERROR", "** (File.Error) no file\n    lib/file.ex:358: File.read!/1"),
+        ("WARN", "/app/a.py:10: FutureWarning: old\n  f()"),
+        ("WARN", "(node:7) Warning: old\n    at f (/a.js:1:2)"),
+        ("WARN", "/app/a.rb:9: warning: old"),
+        ("INFO", "INFO retrying\n\tat shop.Shop.pay(Shop.java:1)"),
+        ("INFO", "Listening\n  at http://shop.example:80\n  at least one (or two)\n  at 10:00"),
+        ("INFO", "::1 - - \"GET /\" 200 \"FutureWarning: x\""),
+        ("INFO", "handles KeyError"),
+    ] {
+        assert_eq!(records(&[], &[text]), [format!("{level}|{text}")]);
+    }
+}

@@ -1,0 +1,186 @@
+//! Joins the lines of one event that no stack trace recognizer knows, by when they have arrived.
+//!
+//! A logger writes an event at once, so its lines come in a *burst*, without a pause between them.
+//! Only the reader of a pipe can see that. A burst may also hold several events, so it decides only
+//! for a line without a header, after a record that makes more lines likely.
+
+use std::sync::LazyLock;
+use std::time::Duration;
+
+use memchr::memmem::Finder;
+use memchr::{memchr, memrchr};
+
+use crate::record::Severity;
+use crate::tools::sidecar::files::parse::multiline::{self, Continuation, Multiline, Trace};
+use crate::tools::sidecar::files::parse::severity::{self, unstated};
+use crate::tools::sidecar::time::{RawTimestamp, split_digits};
+
+/// A pause of this length ends a burst. A longer one would join access lines to errors.
+pub(crate) const PAUSE_MIN: Duration = Duration::from_millis(10);
+/// More lines than this are a program's ordinary output after a warning, and none of them joins it.
+const LINES_MAX: usize = 32;
+/// The labels of the further lines of a PostgreSQL report, each of which has its own header.
+const POSTGRES_DETAILS: [&[u8]; 6] =
+    [b"DETAIL", b"HINT", b"CONTEXT", b"STATEMENT", b"QUERY", b"LOCATION"];
+const HTTP_METHODS: [&str; 7] = ["GET", "POST", "PUT", "PATCH", "DELETE", "HEAD", "OPTIONS"];
+
+static POSTGRES_LABEL_END: LazyLock<Finder<'static>> = LazyLock::new(|| Finder::new(b":  "));
+
+/// Decides on the further lines of one record, with `traces`.
+pub(super) struct Burst {
+    /// The offset of the last line that has followed a pause. Any earlier such line was accepted
+    /// when it arrived, and is accepted again without its pause.
+    pause: usize,
+    /// Whether only blank lines have followed that pause so far.
+    is_late: bool,
+    /// The number of lines that only the burst has joined, and the offset of the first.
+    count: usize,
+    first: usize,
+}
+
+impl Burst {
+    pub(super) fn new(pause: usize) -> Self {
+        Self { pause, is_late: false, count: 0, first: 0 }
+    }
+
+    /// Like [`Multiline::continues`], for the `line` at `offset`.
+    #[inline]
+    pub(super) fn continues(
+        &mut self,
+        trace: &mut Trace,
+        record: &[u8],
+        line: &[u8],
+        offset: usize,
+    ) -> bool {
+        let is_late = self.is_late || offset == self.pause;
+        self.is_late = is_late && line.is_empty();
+        if is_late && is_another_failure(*trace, record, line) {
+            return false;
+        }
+
+        if Multiline::Traces.continues(Continuation::Trace, trace, record, line) {
+            return true;
+        }
+
+        let has_own_header = is_postgres_detail(record, line) || is_java_message(record, line);
+        let is_text = !has_own_header && !is_late && is_more_text(*trace, record, line);
+        if is_text {
+            self.first = if self.count == 0 { offset } else { self.first };
+            self.count += 1;
+        }
+
+        let continues = has_own_header || is_text;
+        if continues {
+            *trace = trace.classified(record);
+        }
+        continues
+    }
+
+    /// Returns the offset at which the record ends after all, if too many lines have followed it.
+    pub(super) fn revised_end(&self) -> Option<usize> {
+        (self.count > LINES_MAX).then_some(self.first)
+    }
+}
+
+/// Returns whether a late `line` starts a stack trace that `record` would give a lower level.
+fn is_another_failure(trace: Trace, record: &[u8], line: &[u8]) -> bool {
+    multiline::starts_trace(line)
+        && trace.classified(record) == Trace::Log
+        && severity::of(record, Severity::Info) < Some(Severity::Error)
+}
+
+#[inline]
+fn is_postgres_detail(record: &[u8], line: &[u8]) -> bool {
+    postgres_label(line).is_some_and(|label| POSTGRES_DETAILS.contains(&label))
+        && postgres_label(record).is_some_and(|label| !label.is_empty())
+}
+
+/// Returns the word in capitals before the first colon that two spaces follow.
+#[inline]
+fn postgres_label(line: &[u8]) -> Option<&[u8]> {
+    let end = POSTGRES_LABEL_END.find(&line[..line.len().min(severity::POSTGRES_PREFIX_BYTES)])?;
+    line[..end].rsplit(|byte| !byte.is_ascii_uppercase()).next()
+}
+
+/// java.util.logging writes `Jan 04, 2027 3:26:15 PM Class method`, and then `LEVEL: message`.
+#[inline]
+fn is_java_message(record: &[u8], line: &[u8]) -> bool {
+    let has_level = || {
+        let name = &line[..memchr(b':', line).unwrap_or(0)];
+        name.iter().all(u8::is_ascii_uppercase) && severity::of_name(name).is_some()
+    };
+    let is_source = |(_, rest): (_, &[u8])| rest.trim_ascii().split(|it| *it == b' ').count() <= 2;
+
+    record.get(6) == Some(&b',')
+        && !record.contains(&b'\n')
+        && has_level()
+        && RawTimestamp::parse(record).is_some_and(is_source)
+}
+
+/// Returns whether `line`, which has come in a burst with `record`, is more of its text.
+fn is_more_text(trace: Trace, record: &[u8], line: &[u8]) -> bool {
+    if starts_event(line) || is_logfmt(record) {
+        return false;
+    }
+
+    let is_open = match trace.classified(record) {
+        Trace::Message(_) | Trace::Raised => true,
+        Trace::Log => match severity::of(record, Severity::Info) {
+            Some(severity) => severity >= Severity::Warn || announces_more(record),
+            // A drawing or a bracket has no words.
+            None if !line.iter().any(|it| it.is_ascii_alphanumeric() || !it.is_ascii()) => {
+                return true;
+            }
+            None => {
+                let has_time = multiline::is_log_line(first_line(record));
+                unstated::is_warning(record)
+                    || has_time && (announces_more(record) || unstated::names_exception(record))
+            }
+        },
+        // The recognizer knows how these go on.
+        _ => false,
+    };
+
+    // An indented block usually ends its event, unless a part such as `State: ...` follows.
+    let last_line = &record[memrchr(b'\n', record).map_or(record.len(), |at| at + 1)..];
+    let follows_block = matches!(last_line, [b' ' | b'\t', ..]);
+    is_open && (!follows_block || line.windows(2).any(|pair| pair == b": "))
+}
+
+fn starts_event(line: &[u8]) -> bool {
+    let is_request = |method: &&str| {
+        line.strip_prefix(method.as_bytes()).is_some_and(|rest| rest.starts_with(b" /"))
+    };
+    let is_unix_time = |word: &[u8]| matches!(split_digits(word).0, [b'1', _, _, _, _, _, _, _, _, _]);
+
+    multiline::starts_with_time(line)
+        || multiline::is_log_line(line)
+        || line[..line.len().min(96)].split(|it| matches!(it, b' ' | b'[')).any(is_unix_time)
+        // The recognizer has refused it, and so it is a padded header or an indented trace.
+        || matches!(line, [b' ' | b'\t', ..])
+        || multiline::starts_trace(line)
+        || unstated::is_warning(line)
+        || HTTP_METHODS.iter().any(is_request)
+}
+
+/// Such a logger escapes line breaks.
+fn is_logfmt(record: &[u8]) -> bool {
+    record.iter().find(|byte| !byte.is_ascii_lowercase()) == Some(&b'=')
+}
+
+/// Returns whether the first line of `record` ends with a colon, or has no message after its level.
+fn announces_more(record: &[u8]) -> bool {
+    let line = first_line(record).trim_ascii_end();
+    let header = line.strip_suffix(b"]").unwrap_or(line);
+    let last_word = header.rsplit(|byte| matches!(byte, b' ' | b'[' | b'\t')).next();
+
+    let is_level = |word: &[u8]| {
+        (header.len() < line.len() || word.iter().all(u8::is_ascii_uppercase))
+            && severity::of_name(word).is_some()
+    };
+    line.ends_with(b":") || last_word.is_some_and(is_level)
+}
+
+fn first_line(record: &[u8]) -> &[u8] {
+    &record[..memchr(b'\n', record).unwrap_or(record.len())]
+}
