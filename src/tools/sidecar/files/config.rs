@@ -51,7 +51,7 @@ pub(crate) struct TailFlags {
     #[arg(long, value_name = "FORMAT", requires = "tail", help_heading = HEADING)]
     parse: Option<Parse>,
     /// Use each record's own timestamp: auto, none, or a strftime format [default: auto with
-    /// --parse json or --timezone, otherwise none]
+    /// --parse json, --parse auto or --timezone, otherwise none]
     #[arg(long, value_name = "FORMAT", requires = "tail", help_heading = HEADING)]
     timestamp: Option<String>,
     /// Time zone of timestamps without a zone: local, utc, a name such as Europe/Paris, or an
@@ -105,8 +105,8 @@ pub(crate) struct PipeFlags {
     /// progress bar are removed
     #[arg(long, value_name = "FORMAT", default_value = "json", help_heading = PIPE_HEADING)]
     parse: Parse,
-    /// Use each record's own timestamp: auto, none, or a strftime format [default: that of a JSON
-    /// line]
+    /// Use each record's own timestamp: auto, none, or a strftime format [default: that of a JSON or
+    /// logfmt line that is parsed]
     #[arg(long, value_name = "FORMAT", help_heading = PIPE_HEADING)]
     timestamp: Option<String>,
     /// Time zone of timestamps without a zone: local, utc, a name such as Europe/Paris, or an
@@ -229,6 +229,8 @@ enum Parse {
     Text,
     /// Take the message, level, timestamp and typed attributes from a JSON object
     Json,
+    /// The same from JSON and from logfmt, as in `level=warn msg="too slow"`
+    Auto,
 }
 
 impl Tail {
@@ -303,9 +305,9 @@ impl Tail {
     }
 
     fn format(&self, client: Option<&Client>) -> Result<Format, Box<dyn Error>> {
-        let parses_json = self.parse == Some(Parse::Json);
+        let parses_json = matches!(self.parse, Some(Parse::Json | Parse::Auto));
         if !parses_json && (self.message_field.is_some() || self.level_field.is_some()) {
-            return Err("message_field and level_field need `parse = \"json\"`".into());
+            return Err("message_field and level_field need `parse = \"json\"` or `\"auto\"`".into());
         }
 
         let timeout = self.flush_timeout.as_deref().unwrap_or(FLUSH_TIMEOUT);
@@ -334,6 +336,7 @@ impl Tail {
             encoding: self.encoding.as_deref().map(encoding::by_label).transpose()?,
             timestamps: has_times.then(|| Timestamps::new(format, zone, field)).transpose()?,
             parses_json,
+            parses_logfmt: self.parse == Some(Parse::Auto),
             sends_types: client.is_none_or(|client| AdapterApi::of(client).options().sends_types),
             message_field: self.message_field.clone(),
             level_field: self.level_field.clone(),

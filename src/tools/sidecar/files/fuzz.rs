@@ -17,7 +17,7 @@ const OPTIONS: [&str; 5] = [
     "records = 'traces'\ntimestamp = 'auto'",
     "parse = 'json'",
     "encoding = 'latin1'",
-    "records = 'traces'\nstrip_escapes = true",
+    "records = 'traces'\nstrip_escapes = true\nparse = 'auto'",
 ];
 
 static FORMATS: LazyLock<[Format; OPTIONS.len()]> = LazyLock::new(|| {

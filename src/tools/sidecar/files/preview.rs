@@ -105,7 +105,7 @@ fn preview(
         lines.push(format!("{} filtered out", counted(filtered, "record")));
     }
     if unparsed > 0 {
-        let lack = if format.parses_json {
+        let lack = if format.parses_json && !format.parses_logfmt {
             "no JSON object or no usable timestamp"
         } else {
             "no matching timestamp"

@@ -14,7 +14,7 @@ use memchr::memchr_iter;
 
 use crate::primitives::clock;
 use crate::tools::sidecar::files::parse::Format;
-use crate::tools::sidecar::files::parse::json::{Members, Value};
+use crate::tools::sidecar::files::parse::json::{MemberReader, Members, Value};
 use crate::tools::sidecar::files::parse::lines::without_line_ending;
 use crate::tools::sidecar::files::parse::multiline::{Continuation, Trace};
 use crate::tools::sidecar::files::parse::terminal::{self, Position};

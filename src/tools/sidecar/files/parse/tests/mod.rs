@@ -357,6 +357,35 @@ fn json_lines_become_typed_fields_and_other_lines_stay_text() {
 }
 
 #[test]
+fn auto_reads_json_and_logfmt_and_expects_other_text() {
+    let pairs = r#"time=2023-11-14T22:13:20Z level=WARN msg="stock \"low\"\n" a.b=x=y n= file=2"#;
+    let text = format!("{pairs}\n{{\"msg\":\"b\",\"n\":1}}\nlvl=error took=5ms \nplain\n");
+    let mut feed = Feed::new("parse = 'auto'", 999);
+
+    assert_eq!(feed.add(text, AT_END, 0), ["stock \"low\"\n", "b", "lvl=error took=5ms ", "plain"]);
+    let first = "WARN 1700000000 a.b=x=y n= _file=2";
+    assert_eq!(feed.out.details, [first, "INFO 0 n=Signed(1)", "ERROR 0 took=5ms", "INFO 0"]);
+    assert_eq!(feed.parser.counts.unparsed, 0);
+    assert_eq!(parse("parse = 'json'", 999, pairs).texts, [pairs]);
+}
+
+#[test]
+fn a_line_that_is_not_only_pairs_stays_text_without_attributes() {
+    for line in [
+        "HOME=/root",
+        "msg=a b=1 and more",
+        "set msg=a b=1",
+        "msg=\"a b=1",
+        "msg=\"a\"b c=1",
+        "--msg=a --b=1",
+        "msg=a b=1\n c=2",
+    ] {
+        let out = parse("parse = 'auto'\nrecords = 'traces'", 999, line);
+        assert_eq!((out.texts, out.details), (vec![line.to_owned()], vec!["INFO 0".to_owned()]));
+    }
+}
+
+#[test]
 fn json_values_stay_as_written_for_a_destination_without_types() {
     let mut feed = Feed::new("parse = 'json'", 999);
     feed.format.sends_types = false;
@@ -394,14 +423,14 @@ const OPTIONS: [&str; 6] = [
     "parse = 'json'",
     "encoding = 'gbk'",
     "encoding = 'utf-16le'",
-    "records = 'traces'\nstrip_escapes = true",
+    "records = 'traces'\nstrip_escapes = true\nparse = 'auto'",
 ];
 
 proptest! {
     #[test]
     fn any_bytes_are_consumed_completely(
         options in prop::sample::select(&OPTIONS[..]),
-        bytes in prop::string::bytes_regex(r#"(?s-u:.|\n|\r|\x00|\x1b\[| |\{"log":"|"\}|\\u|1970-01-01T00:00:09Z std(out|err) [FP] ){0,60}"#).unwrap(),
+        bytes in prop::string::bytes_regex(r#"(?s-u:.|\n|\r|\x00|\x1b\[|a="?| |\{"log":"|"\}|\\u|1970-01-01T00:00:09Z std(out|err) [FP] ){0,60}"#).unwrap(),
         cut in 0..200_usize,
     ) {
         let mut feed = Feed::new(options, 16);
