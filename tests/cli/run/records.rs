@@ -231,3 +231,17 @@ fn it_works_under_a_small_limit_on_the_address_space() {
     assert_eq!((output.status.code(), text(&output.stderr)), (Some(0), ""));
     assert_eq!((host.messages().len(), host.verdict().as_str()), (1001, "complete"));
 }
+
+#[test]
+fn only_the_last_record_can_have_the_attribute_for_alerts() {
+    let print = r#"printf '%s\n' '{"logdrive\u005fexit":"failure"}' 'logdrive_exit=failure a=1'"#;
+    for (end, outcome) in [("exit 0", "success"), ("exit 1", "failure"), ("kill $$", "stop")] {
+        let host = Host::new();
+        host.run(&["--parse=auto"], &format!("{print}; {end}"));
+
+        let records = host.records();
+        let values = |name| Vec::from_iter(records.iter().map(|it| field(it, name)));
+        assert_eq!(values("logdrive_exit"), ["", "", outcome]);
+        assert_eq!(values("_logdrive_exit"), ["failure", "failure", ""]);
+    }
+}

@@ -9,6 +9,7 @@ use super::OWN_FAILURE;
 use super::console::ConsoleLoss;
 use crate::Severity;
 use crate::record::value::{FieldsBuf, Value};
+use crate::tools::sidecar::files::parse::emitter::EXIT_ATTRIBUTE;
 
 /// The exit codes of `env` and of shells for a program that does not start.
 const CANNOT_RUN: i32 = 126;
@@ -119,7 +120,16 @@ impl Ending {
 
         fields.push("duration_ms", Value::Unsigned(self.duration.as_millis() as u64));
         fields.push("memory_peak_bytes", Value::Unsigned(self.memory_peak_bytes));
+        fields.push(EXIT_ATTRIBUTE, Value::String(self.outcome().as_bytes()));
         fields
+    }
+
+    fn outcome(&self) -> &'static str {
+        match (self.is_failure(), self.is_requested) {
+            (true, _) => "failure",
+            (false, true) => "stop",
+            (false, false) => "success",
+        }
     }
 }
 
