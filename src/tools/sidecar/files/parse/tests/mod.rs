@@ -8,6 +8,7 @@ use crate::record::value::Value;
 use crate::record::{Record, Structured};
 use crate::tools::sidecar::files::tests::rules_of;
 
+mod captures;
 mod pipes;
 mod programs;
 mod severities;
