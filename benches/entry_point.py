@@ -28,6 +28,7 @@ import otlp
 LOGDRIVE = str(Path(otlp.BINARY).resolve())
 COLLECTOR = Path(os.environ.get("PEERS_DIR", otlp.TARGET / "peers")) / "collector/collector"
 QUIET_RATE = 10
+BUSY_RATE = 900
 SETTLE_SECONDS = 5
 WINDOW_SECONDS = 10
 SILENCE_SECONDS = 3
@@ -128,6 +129,24 @@ def low_rates(name: str, port: int, lines: list[bytes]) -> list[float]:
         return [*quiet, memory, (wake_ups(pid) - wakes) / WINDOW_SECONDS]
 
 
+def busy_rate(name: str, port: int, lines: list[bytes]) -> float:
+    """Returns the CPU microseconds per line at 900 lines/s, with one write for each."""
+    source = itertools.cycle(lines)
+    with started(name, port) as (pid, program):
+
+        def print_for(seconds: int) -> None:
+            start = time.monotonic()
+            for number, line in enumerate(itertools.islice(source, seconds * BUSY_RATE)):
+                time.sleep(max(0, start + number / BUSY_RATE - time.monotonic()))
+                program.write(line)
+                program.flush()
+
+        print_for(SETTLE_SECONDS)
+        cpu = cpu_seconds(pid)
+        print_for(WINDOW_SECONDS)
+        return (cpu_seconds(pid) - cpu) * 1e6 / (WINDOW_SECONDS * BUSY_RATE)
+
+
 def time_job(command: list[str]) -> tuple[float, float]:
     """Returns the elapsed and the CPU milliseconds."""
     start = time.monotonic()
@@ -165,9 +184,10 @@ def main() -> None:
 
     results: dict[str, list[list[float]]] = {name: [] for name in options.only.split(",")}
     for name in list(results) * options.runs:
-        results[name].append(full_rate(name, server.server_port, lines))
+        port = server.server_port
+        results[name].append([*full_rate(name, port, lines), busy_rate(name, port, lines)])
 
-    titles = ["lines/s", "CPU us/line", "quiet CPU ms/s", "quiet wakes/s", "quiet MiB", "idle wakes/s"]
+    titles = ["lines/s", "CPU us/line", "at 900/s", "quiet CPU ms/s", "quiet wakes/s", "quiet MiB", "idle wakes/s"]
     print(f"{'':10}" + "".join(f"{title:>16}" for title in titles))
     for name, runs in results.items():
         figures = [*map(statistics.median, zip(*runs, strict=True)), *low_rates(name, server.server_port, lines)]
