@@ -35,3 +35,6 @@ spec:
               value: "receivers://logs.monitoring.svc:9092/shop"
             - name: LOGDRIVE_NAME
               value: "shop"
+            # Python would hold back its prints, and lose them at a crash or a stop.
+            - name: PYTHONUNBUFFERED
+              value: "1"

@@ -18,8 +18,9 @@ const NAME_CHARS_MAX: usize = 64;
 /// what the program's own logdrive clients have left, for up to close.deadline. As the entry point
 /// of a container, it also reaps orphaned processes. See docs/run.md.
 ///
-/// Ends as the program did. Exits with 125 for a wrong flag, 126 if the program cannot be run, and
-/// 127 if it is not found. If logging is impossible, the program runs with a warning.
+/// Ends as the program did. Exits with 125 for a wrong flag or if the output could not be written
+/// to its file, 126 if the program cannot be run, and 127 if it is not found. If logging is
+/// impossible, the program runs with a warning.
 #[derive(clap::Args)]
 #[command(override_usage = "logdrive run [OPTIONS] -- <PROGRAM> [ARGUMENT]...")]
 #[command(after_help = "Examples:

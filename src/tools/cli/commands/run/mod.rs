@@ -8,7 +8,8 @@
 //! The main thread supervises the program (`program`), and never waits for the console or the
 //! client. Each pipe has a thread (`copier`), so that a blocked stream does not hold up the other.
 //! The `logger` opens the client only after the program has started. The program therefore neither
-//! waits for that, nor inherits anything from the client.
+//! waits for that, nor inherits anything from the client. As process 1 of a container, the main
+//! thread finally ends the remaining processes (`others`).
 
 mod arguments;
 mod console;
