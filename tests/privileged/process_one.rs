@@ -101,7 +101,8 @@ fn without_a_stop_the_remaining_processes_are_only_killed() {
 
 #[test]
 fn what_a_job_writes_to_the_streams_of_process_one_is_sent_once() {
-    let output = run("sh -c 'echo by-job >/proc/1/fd/1; echo job-failed >/proc/1/fd/2' &>/dev/null");
+    let output =
+        run("sh -c 'echo by-job >/proc/1/fd/1; echo job-failed >/proc/1/fd/2' &>/dev/null");
     assert_eq!(output.stdout, b"by-job\n", "{output:?}");
 
     // The command's own lines on standard error must not become records.

@@ -227,8 +227,8 @@ fn log_of_same_bytes(driver: &str, options: &[&str], include: &Path) -> String {
 #[test]
 fn full_run_each_released_header_writes_the_same_bytes_as_this_one() {
     let releases = [
-        "c", "4eb6ba4", "28f7b5b", "0d75ea9", "02ecb96", "c39add4", "b9dd548", "a54d824", "eedb2c9",
-        "a7e66fc",
+        "c", "4eb6ba4", "28f7b5b", "0d75ea9", "02ecb96", "c39add4", "b9dd548", "a54d824",
+        "eedb2c9", "a7e66fc",
     ];
     for (driver, options, releases, statements) in [
         ("gcc", &["-std=c11"][..], &releases[..], 3),

@@ -101,8 +101,7 @@ fn looks_like_log() -> bool {
         return kind.is_char_device() || kind.is_fifo();
     }
 
-    stream::appends(number())
-        || stream::fingerprint(libc::STDOUT_FILENO) == Some(fingerprint())
+    stream::appends(number()) || stream::fingerprint(libc::STDOUT_FILENO) == Some(fingerprint())
 }
 
 /// Returns whether descriptor 0 is a file that is open for writing. A program that has closed its

@@ -59,9 +59,8 @@ fn a_blocked_console_does_not_prevent_a_stop() {
 #[test]
 fn a_signal_that_the_program_survives_or_the_caller_ignores_does_not_cut_the_output() {
     let host = Host::new();
-    let script = format!(
-        "trap 'go=1' TERM; echo >ready; until [ $go ]; do sleep 0.01; done; {OVERFLOW}"
-    );
+    let script =
+        format!("trap 'go=1' TERM; echo >ready; until [ $go ]; do sleep 0.01; done; {OVERFLOW}");
     let mut command = host.command("nohup");
     let mut run = command.args([LOGDRIVE, "run", "--", "sh", "-c", &script]).spawn().unwrap();
     host.line_in("ready");

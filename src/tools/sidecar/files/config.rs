@@ -307,7 +307,9 @@ impl Tail {
     fn format(&self, client: Option<&Client>) -> Result<Format, Box<dyn Error>> {
         let parses_json = matches!(self.parse, Some(Parse::Json | Parse::Auto));
         if !parses_json && (self.message_field.is_some() || self.level_field.is_some()) {
-            return Err("message_field and level_field need `parse = \"json\"` or `\"auto\"`".into());
+            return Err(
+                "message_field and level_field need `parse = \"json\"` or `\"auto\"`".into()
+            );
         }
 
         let timeout = self.flush_timeout.as_deref().unwrap_or(FLUSH_TIMEOUT);

@@ -151,7 +151,8 @@ fn starts_event(line: &[u8]) -> bool {
     let is_request = |method: &&str| {
         line.strip_prefix(method.as_bytes()).is_some_and(|rest| rest.starts_with(b" /"))
     };
-    let is_unix_time = |word: &[u8]| matches!(split_digits(word).0, [b'1', _, _, _, _, _, _, _, _, _]);
+    let is_unix_time =
+        |word: &[u8]| matches!(split_digits(word).0, [b'1', _, _, _, _, _, _, _, _, _]);
 
     multiline::starts_with_time(line)
         || multiline::is_log_line(line)

@@ -195,7 +195,12 @@ impl Joiner {
 
 /// Cleans the text of an entry if `format` asks for that.
 #[inline]
-fn shown<'a>(text: &'a [u8], position: Position, format: &Format, out: &'a mut Vec<u8>) -> &'a [u8] {
+fn shown<'a>(
+    text: &'a [u8],
+    position: Position,
+    format: &Format,
+    out: &'a mut Vec<u8>,
+) -> &'a [u8] {
     if format.strips_escapes { terminal::clean(text, position, out) } else { text }
 }
 

@@ -93,7 +93,8 @@ impl Splitter<'_> {
     /// Returns which lines may join the record that begins with `line`, unless that is `known`.
     #[inline]
     fn begin_record(&mut self, line: &[u8], known: Option<Continuation>) -> Continuation {
-        let shown = if self.cleans { terminal::clean(line, Position::First, self.clean) } else { line };
+        let shown =
+            if self.cleans { terminal::clean(line, Position::First, self.clean) } else { line };
         match known {
             Some(known) => known,
             // A pattern may expect escape sequences.

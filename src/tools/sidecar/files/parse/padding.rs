@@ -59,7 +59,9 @@ fn without_uptime(line: &[u8]) -> &[u8] {
     let text = line.trim_ascii_start();
     let digits = text.iter().take_while(|it| it.is_ascii_digit() || **it == b'.').count();
     match &text[digits..] {
-        [b' ', rest @ ..] | [b's', b' ', rest @ ..] | [b'm', b's', b' ', rest @ ..] if digits > 0 => {
+        [b' ', rest @ ..] | [b's', b' ', rest @ ..] | [b'm', b's', b' ', rest @ ..]
+            if digits > 0 =>
+        {
             rest
         }
         _ => text,

@@ -2,8 +2,8 @@
 
 use std::sync::LazyLock;
 
-use memchr::memmem::{self, Finder};
 use memchr::memchr;
+use memchr::memmem::{self, Finder};
 
 use crate::record::Severity;
 use crate::tools::sidecar::files::parse::multiline;
@@ -39,7 +39,9 @@ pub(crate) fn is_warning(record: &[u8]) -> bool {
     let before = &record[..at];
     let has_place = matches!(
         before,
-        [.., b'a'..=b'z', b'W'] | [.., b'0'..=b'9', b':', b' ', b'w' | b'W'] | [.., b')', b' ', b'W']
+        [.., b'a'..=b'z', b'W']
+            | [.., b'0'..=b'9', b':', b' ', b'w' | b'W']
+            | [.., b')', b' ', b'W']
     );
     // An access log quotes what its client has sent.
     has_place && !before.iter().any(|byte| matches!(byte, b'"' | b'\n'))
@@ -49,7 +51,8 @@ pub(crate) fn is_warning(record: &[u8]) -> bool {
 pub(crate) fn names_exception(record: &[u8]) -> bool {
     let line = &record[..memchr(b'\n', record).unwrap_or(record.len())];
     let mut names = line.split(|byte| !byte.is_ascii_alphanumeric() && *byte != b'.');
-    let has_suffix = |name: &[u8], suffix: &[u8]| name.len() > suffix.len() && name.ends_with(suffix);
+    let has_suffix =
+        |name: &[u8], suffix: &[u8]| name.len() > suffix.len() && name.ends_with(suffix);
     names.any(|name| has_suffix(name, b"Error") || has_suffix(name, b"Exception"))
 }
 

@@ -210,7 +210,13 @@ fn assert_records(records: &[&str]) {
 
 #[test]
 fn an_indented_line_with_a_level_or_a_time_starts_a_record() {
-    assert_records(&["    INFO a,", "   ERROR b\n  more", " WARNING:shop:c", "CRITICAL d", "\tINFO"]);
+    assert_records(&[
+        "    INFO a,",
+        "   ERROR b\n  more",
+        " WARNING:shop:c",
+        "CRITICAL d",
+        "\tINFO",
+    ]);
     assert_records(&["plain", " info: a", "error: b", " warn c", "  [ERROR] d", "    INFO: e"]);
     assert_records(&["a", " 9:05:01 b", "  2026-12-23 10:00:00 c", "  [10:00:00] d"]);
     assert_records(&["   0.001s  INFO a", "   0.002s ERROR b", "   120 WARN c"]);

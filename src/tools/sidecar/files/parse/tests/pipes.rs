@@ -174,7 +174,9 @@ fn a_later_stack_trace_neither_takes_nor_changes_the_level_of_another_line() {
     let python = "Traceback (most recent call last):\n  File \"a.py\", line 1, in f\nKeyError: 1";
     let java = "java.io.IOException: reset\n\tat a.B.c(B.java:1)";
     let go = "goroutine 1 [running]:\nmain.main()\n\ta.go:1 +0x1";
-    for (line, level, trace) in [("WARN a", "WARN", python), ("INFO a", "INFO", java), ("a", "INFO", go)] {
+    for (line, level, trace) in
+        [("WARN a", "WARN", python), ("INFO a", "INFO", java), ("a", "INFO", go)]
+    {
         let found = records(&[], &[&format!("{line}\n"), &format!("{trace}\n")]);
         assert_eq!(found, [format!("{level}|{line}"), format!("ERROR|{trace}")]);
     }
