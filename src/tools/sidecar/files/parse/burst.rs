@@ -127,10 +127,7 @@ fn is_more_text(trace: Trace, record: &[u8], line: &[u8]) -> bool {
         Trace::Message(_) | Trace::Raised => true,
         Trace::Log => match severity::of(record, Severity::Info) {
             Some(severity) => severity >= Severity::Warn || announces_more(record),
-            // A drawing or a bracket has no words.
-            None if !line.iter().any(|it| it.is_ascii_alphanumeric() || !it.is_ascii()) => {
-                return true;
-            }
+            None if is_drawing(line) => return true,
             None => {
                 let has_time = multiline::is_log_line(first_line(record));
                 unstated::is_warning(record)
@@ -162,6 +159,12 @@ fn starts_event(line: &[u8]) -> bool {
         || multiline::starts_trace(line)
         || unstated::is_warning(line)
         || HTTP_METHODS.iter().any(is_request)
+}
+
+/// Returns whether `line` has only punctuation, and does not begin a printed object.
+fn is_drawing(line: &[u8]) -> bool {
+    let is_punctuation = |byte: &u8| byte.is_ascii_punctuation() || *byte == b' ';
+    line.iter().all(is_punctuation) && !matches!(line, [b'{' | b'[', ..])
 }
 
 /// Such a logger escapes line breaks.

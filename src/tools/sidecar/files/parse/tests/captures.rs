@@ -66,7 +66,8 @@ fn each_event_becomes_one_clean_record_unless_it_is_known_to_be_missed() {
             count += 1;
             if is_right == event.missed.is_some() {
                 let name = path.file_name().unwrap().display();
-                surprises.push(format!("{name}: right is {is_right}: {:.99?}", event.text));
+                let start = event.text.trim_start().lines().next().unwrap();
+                surprises.push(format!("{name}: right is {is_right}: {start}"));
             }
         }
     }

@@ -139,6 +139,7 @@ fn lines_or_a_pattern_decide_without_the_times() {
 #[test]
 fn an_ordinary_record_takes_lines_only_if_it_announces_them() {
     assert_burst(&["INFO a", "b", "c:", "d", "INFO e:\nf", "10:00:00 INF\ng", "10:00:00 h:\ni"]);
+    assert_burst(&["a", "{\n  \"b\": 1\n}", "[\n  1\n]"]);
     assert_burst(&["INFO no error", "a", "Array\n(\n    b\n)", "level=error msg=a", "b"]);
 }
 
