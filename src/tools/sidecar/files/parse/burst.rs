@@ -63,7 +63,7 @@ impl Burst {
         }
 
         let has_own_header = is_postgres_detail(record, line) || is_java_message(record, line);
-        let is_text = !has_own_header && !is_late && is_more_text(*trace, record, line);
+        let is_text = !has_own_header && !is_late && self.is_more_text(*trace, record, line);
         if is_text {
             self.first = if self.count == 0 { offset } else { self.first };
             self.count += 1;
@@ -74,6 +74,21 @@ impl Burst {
             *trace = trace.classified(record);
         }
         continues
+    }
+
+    /// Returns whether `line`, which has come with `record`, is more of its text.
+    fn is_more_text(&self, trace: Trace, record: &[u8], line: &[u8]) -> bool {
+        if starts_event(line) || shares_tag(record, line) || is_logfmt(record) {
+            return false;
+        }
+
+        // A block of indented lines right after the header usually ends the event, unless a part
+        // such as `State: ...` follows.
+        let last_line = &record[memrchr(b'\n', record).map_or(record.len(), |at| at + 1)..];
+        let has_ended = self.count == 0
+            && matches!(last_line, [b' ' | b'\t', ..])
+            && !line.windows(2).any(|pair| pair == b": ");
+        (!has_ended || is_drawing(line)) && expects(trace, record, line)
     }
 
     /// Returns the offset at which the record ends after all, if too many lines have followed it.
@@ -117,31 +132,27 @@ fn is_java_message(record: &[u8], line: &[u8]) -> bool {
         && RawTimestamp::parse(record).is_some_and(is_source)
 }
 
-/// Returns whether `line`, which has come in a burst with `record`, is more of its text.
-fn is_more_text(trace: Trace, record: &[u8], line: &[u8]) -> bool {
-    if starts_event(line) || is_logfmt(record) {
-        return false;
-    }
-
-    let is_open = match trace.classified(record) {
-        Trace::Message(_) | Trace::Raised => true,
+/// Returns whether `record` makes it likely that `line` is more of its text.
+fn expects(trace: Trace, record: &[u8], line: &[u8]) -> bool {
+    match trace.classified(record) {
+        Trace::Message(_) | Trace::Raised | Trace::Chained => true,
         Trace::Log => match severity::of(record, Severity::Info) {
             Some(severity) => severity >= Severity::Warn || announces_more(record),
-            None if is_drawing(line) => return true,
+            None if is_drawing(line) || unstated::is_warning(record) => true,
             None => {
                 let has_time = multiline::is_log_line(first_line(record));
-                unstated::is_warning(record)
-                    || has_time && (announces_more(record) || unstated::names_exception(record))
+                has_time && (announces_more(record) || unstated::names_exception(record))
             }
         },
         // The recognizer knows how these go on.
         _ => false,
-    };
+    }
+}
 
-    // An indented block usually ends its event, unless a part such as `State: ...` follows.
-    let last_line = &record[memrchr(b'\n', record).map_or(record.len(), |at| at + 1)..];
-    let follows_block = matches!(last_line, [b' ' | b'\t', ..]);
-    is_open && (!follows_block || line.windows(2).any(|pair| pair == b": "))
+/// Returns whether both begin with the same name in brackets, which is then their logger's header.
+fn shares_tag(record: &[u8], line: &[u8]) -> bool {
+    line.starts_with(b"[")
+        && memchr(b']', line).is_some_and(|end| record.starts_with(&line[..=end]))
 }
 
 fn starts_event(line: &[u8]) -> bool {

@@ -158,7 +158,13 @@ fn another_event_in_the_burst_stays_apart() {
         assert_burst(&["ERROR a", other]);
     }
     assert_burst(&["ERROR a\njava.io.IOException\n\tat a.B.c(B.java:1)", "b: c"]);
-    assert_burst(&["WARN a\n  b\nState: c\n  d", "e"]);
+    assert_burst(&["WARN a\n  b", "c", "WARN d\n  e\nState: f\n  g\nh"]);
+    assert_burst(&["[web] [WARNING] a\n[1, 2]", "[web] b"]);
+}
+
+#[test]
+fn node_js_may_die_of_any_value() {
+    assert_burst(&["/app/a.js:1\nthrow new Declined()\n^\n\nDeclined {}\n\nNode.js v20.20.2", "a"]);
 }
 
 #[test]
