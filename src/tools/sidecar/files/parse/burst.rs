@@ -169,6 +169,7 @@ fn starts_event(line: &[u8]) -> bool {
         || matches!(line, [b' ' | b'\t', ..])
         || multiline::starts_trace(line)
         || unstated::is_warning(line)
+        || unstated::of_priority(line).is_some()
         || HTTP_METHODS.iter().any(is_request)
 }
 

@@ -1,4 +1,5 @@
-//! The severity of a program's output that states no level, but is a runtime's report.
+//! The severity of a program's output that states no level, but is a runtime's report or
+//! has a syslog priority.
 
 use std::sync::LazyLock;
 
@@ -7,6 +8,7 @@ use memchr::memmem::{self, Finder};
 
 use crate::record::Severity;
 use crate::tools::sidecar::files::parse::multiline;
+use crate::tools::sidecar::settings::severity_of_priority;
 
 /// Room for a source file's path, which precedes the word.
 const WARNING_START_BYTES: usize = 256;
@@ -15,6 +17,10 @@ static WARNING_END: LazyLock<Finder<'static>> = LazyLock::new(|| Finder::new(b"a
 
 #[inline]
 pub(crate) fn of(record: &[u8]) -> Option<Severity> {
+    if let Some(severity) = of_priority(record) {
+        return Some(severity);
+    }
+
     // A warning may have a stack trace too.
     if is_warning(record) {
         return Some(Severity::Warn);
@@ -28,6 +34,15 @@ pub(crate) fn of(record: &[u8]) -> Option<Severity> {
         further.any(is_stack_frame)
     };
     is_failure.then_some(Severity::Error)
+}
+
+/// Reads the prefix with which services give systemd a line's priority, as in `<4>`.
+#[inline]
+pub(crate) fn of_priority(line: &[u8]) -> Option<Severity> {
+    match line {
+        [b'<', digit @ b'0'..=b'7', b'>', ..] => Some(severity_of_priority(digit - b'0')),
+        _ => None,
+    }
 }
 
 /// Recognizes `a.py:1: FutureWarning: `, `(node:1) DeprecationWarning: ` and `a.rb:1: warning: `.

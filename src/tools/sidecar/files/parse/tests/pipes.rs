@@ -153,6 +153,7 @@ fn another_event_in_the_burst_stays_apart() {
         "1799069309: b",
         "GET /cart 200",
         "panic: b",
+        "<6>b",
         "a.py:1: FutureWarning: b",
     ] {
         assert_burst(&["ERROR a", other]);
@@ -217,6 +218,7 @@ fn a_report_without_a_level_gets_one() {
         ("INFO", "Listening\n  at http://shop.example:80\n  at least one (or two)\n  at 10:00"),
         ("INFO", "::1 - - \"GET /\" 200 \"FutureWarning: x\""),
         ("INFO", "handles KeyError"),
+        ("ERROR", "<3>no server is available"),
     ] {
         assert_eq!(records(&[], &[text]), [format!("{level}|{text}")]);
     }
