@@ -11,7 +11,9 @@ use memchr::memmem::Finder;
 use memchr::{memchr, memrchr};
 
 use crate::record::Severity;
-use crate::tools::sidecar::files::parse::multiline::{self, Continuation, Multiline, Trace};
+use crate::tools::sidecar::files::parse::multiline::{
+    self, Continuation, Multiline, TIME_SEARCH_BYTES, Trace,
+};
 use crate::tools::sidecar::files::parse::severity::{self, unstated};
 use crate::tools::sidecar::time::{RawTimestamp, split_digits};
 
@@ -78,6 +80,10 @@ impl Burst {
 
     /// Returns whether `line`, which has come with `record`, is more of its text.
     fn is_more_text(&self, trace: Trace, record: &[u8], line: &[u8]) -> bool {
+        // The first two settle nearly all lines.
+        if has_time(line) || !expects(trace, record, line) {
+            return false;
+        }
         if starts_event(line) || shares_tag(record, line) || is_logfmt(record) {
             return false;
         }
@@ -88,7 +94,7 @@ impl Burst {
         let has_ended = self.count == 0
             && matches!(last_line, [b' ' | b'\t', ..])
             && !line.windows(2).any(|pair| pair == b": ");
-        (!has_ended || is_drawing(line)) && expects(trace, record, line)
+        !has_ended || is_drawing(line)
     }
 
     /// Returns the offset at which the record ends after all, if too many lines have followed it.
@@ -140,8 +146,8 @@ fn expects(trace: Trace, record: &[u8], line: &[u8]) -> bool {
             Some(severity) => severity >= Severity::Warn || announces_more(record),
             None if is_drawing(line) || unstated::is_warning(record) => true,
             None => {
-                let has_time = multiline::is_log_line(first_line(record));
-                has_time && (announces_more(record) || unstated::names_exception(record))
+                has_time(first_line(record))
+                    && (announces_more(record) || unstated::names_exception(record))
             }
         },
         // The recognizer knows how these go on.
@@ -155,6 +161,12 @@ fn shares_tag(record: &[u8], line: &[u8]) -> bool {
         && memchr(b']', line).is_some_and(|end| record.starts_with(&line[..=end]))
 }
 
+#[inline]
+fn has_time(line: &[u8]) -> bool {
+    multiline::starts_with_time(line) || multiline::has_time_of_day(line, TIME_SEARCH_BYTES)
+}
+
+/// Returns whether a `line` without a time of day begins an event of its own.
 fn starts_event(line: &[u8]) -> bool {
     let is_request = |method: &&str| {
         line.strip_prefix(method.as_bytes()).is_some_and(|rest| rest.starts_with(b" /"))
@@ -162,8 +174,8 @@ fn starts_event(line: &[u8]) -> bool {
     let is_unix_time =
         |word: &[u8]| matches!(split_digits(word).0, [b'1', _, _, _, _, _, _, _, _, _]);
 
-    multiline::starts_with_time(line)
-        || multiline::is_log_line(line)
+    line.starts_with(b"{\"")
+        || severity::of(line, Severity::Info).is_some()
         || line[..line.len().min(96)].split(|it| matches!(it, b' ' | b'[')).any(is_unix_time)
         // The recognizer has refused it, and so it is a padded header or an indented trace.
         || matches!(line, [b' ' | b'\t', ..])
