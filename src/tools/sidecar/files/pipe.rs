@@ -8,7 +8,7 @@ use crate::primitives::ids::Moment;
 use crate::record::{Record, Severity, Structured};
 use crate::tools::sidecar::files::parse::burst::PAUSE_MIN;
 use crate::tools::sidecar::files::parse::emitter::Sink;
-use crate::tools::sidecar::files::parse::encoding::{PREFIX_BYTES, uses_cr};
+use crate::tools::sidecar::files::parse::encoding::PREFIX_BYTES;
 use crate::tools::sidecar::files::parse::{Boundary, Format, Input, Parser, Pipe, Progress};
 use crate::tools::sidecar::files::{Now, ReadTimes};
 
@@ -37,7 +37,7 @@ impl PipeParser {
         Self {
             parser: Parser::new(text_bytes_max),
             format,
-            pipe: Pipe { stream, redraws: false, pause: 0 },
+            pipe: Pipe { stream, pause: 0 },
             progress: Progress::default(),
             prefix: Vec::new(),
             offset: 0,
@@ -50,11 +50,6 @@ impl PipeParser {
 
     /// Emits the records that are complete with `bytes`, which were read at `read`.
     pub(crate) fn feed(&mut self, bytes: &[u8], read: Now, emit: Emit<'_>) {
-        // Lines that end with a carriage return come several at once, and a line's states singly.
-        if self.prefix.is_empty() && self.format.strips_escapes {
-            self.pipe.redraws = bytes.starts_with(b"\r") || !uses_cr(bytes, bytes);
-        }
-
         let room = PREFIX_BYTES - self.prefix.len();
         self.prefix.extend_from_slice(&bytes[..room.min(bytes.len())]);
 

@@ -2,16 +2,18 @@
 //! that it redraws after a carriage return.
 //!
 //! A message can contain a carriage return too, from a file or a remote user, and that must not
-//! hide the text before it. From a log line's header on, a state is therefore dropped only if the
-//! next one has the same letters. The others are kept, as lines.
+//! hide the text before it. A state is therefore kept, as a line, unless the next one covers it or
+//! the line has proved to be a progress bar. In a log line, only a percentage counts as progress.
 
-use memchr::{memchr, memchr2};
+use memchr::{memchr, memchr2, memmem};
 
 use crate::record::Severity;
 use crate::tools::sidecar::files::parse::{multiline, severity};
 
 const ESCAPE: u8 = 0x1b;
 const BELL: u8 = 0x07;
+/// The sequences that clear a line, or its rest.
+const ERASERS: [&[u8]; 3] = [b"\x1b[K", b"\x1b[0K", b"\x1b[2K"];
 /// A log line has its time within this many bytes. A progress bar has its estimate further on.
 const HEADER_BYTES: usize = 32;
 
@@ -20,6 +22,22 @@ const HEADER_BYTES: usize = 32;
 pub(super) enum Position {
     First,
     Later,
+}
+
+/// What the states of a line have shown it to be.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Kind {
+    Unknown,
+    ProgressBar,
+    Message,
+}
+
+/// Returns whether `output` begins with a progress bar. Otherwise, its carriage returns may end
+/// lines.
+pub(super) fn starts_with_progress(output: &[u8]) -> bool {
+    let Some(end) = memchr(b'\r', output) else { return false };
+    let state = &output[..end];
+    state.is_empty() || memchr2(b'%', ESCAPE, state).is_some() && !has_header(state)
 }
 
 /// Returns whether cleaning may change `text`.
@@ -49,8 +67,15 @@ pub(super) fn push_line(line: &[u8], position: Position, out: &mut Vec<u8>) -> b
         return false;
     }
 
+    let erases = ERASERS.iter().any(|eraser| memmem::find(line, eraser).is_some());
+    let kind = match position {
+        Position::Later => Kind::Message,
+        Position::First if erases || text.starts_with(b"\r") => Kind::ProgressBar,
+        Position::First => Kind::Unknown,
+    };
+
     let starts_over = text.starts_with(b"\r");
-    let (length, has_dropped) = drop_redrawn_states(text, position);
+    let (length, has_dropped) = drop_redrawn_states(text, kind);
     out.truncate(start + length);
     length > 0 && (starts_over || has_dropped)
 }
@@ -93,35 +118,50 @@ fn sequence_length(text: &[u8]) -> usize {
 
 /// Moves the states that remain to the start of `text`. Returns their length, and whether any other
 /// had text.
-fn drop_redrawn_states(text: &mut [u8], position: Position) -> (usize, bool) {
-    let mut is_message = position == Position::Later;
+fn drop_redrawn_states(text: &mut [u8], mut kind: Kind) -> (usize, bool) {
     let mut has_dropped = false;
     let mut last = 0..0;
+    // The widest state since `last`, which may be one of spaces.
+    let mut covered = 0;
 
     let mut at = 0;
     while at < text.len() {
         let state = at..memchr(b'\r', &text[at..]).map_or(text.len(), |length| at + length);
         at = state.end + 1;
+        covered = covered.max(state.len());
         if text[state.clone()].trim_ascii().is_empty() {
             continue;
         }
 
         let mut start = last.start;
         if !last.is_empty() {
-            let earlier = &text[last.clone()];
-            is_message = is_message || has_header(earlier);
-            if is_message && !letters(earlier).eq(letters(&text[state.clone()])) {
+            if is_replaced(&text[last.clone()], &text[state.clone()], covered, &mut kind) {
+                has_dropped = true;
+            } else {
                 text[last.end] = b'\n';
                 start = last.end + 1;
-            } else {
-                has_dropped = true;
             }
         }
 
         last = start..start + state.len();
+        covered = 0;
         text.copy_within(state, start);
     }
     (last.end, has_dropped)
+}
+
+/// Returns whether `next` is a new state of `earlier`, of which `covered` bytes are overwritten.
+fn is_replaced(earlier: &[u8], next: &[u8], covered: usize, kind: &mut Kind) -> bool {
+    let is_alike = || letters(earlier).eq(letters(next));
+    if *kind == Kind::Message || has_header(earlier) {
+        *kind = Kind::Message;
+        return earlier.contains(&b'%') && is_alike();
+    }
+
+    let is_replaced =
+        *kind == Kind::ProgressBar || covered >= earlier.trim_ascii_end().len() || is_alike();
+    *kind = if is_replaced { Kind::ProgressBar } else { Kind::Message };
+    is_replaced
 }
 
 fn has_header(text: &[u8]) -> bool {
@@ -163,10 +203,13 @@ mod tests {
     fn a_redrawn_line_keeps_its_last_state() {
         for (printed, shown) in [
             ("\r 10%|█  |\r100%|███|", "100%|███|"),
-            ("Downloading\rDone\r\nnext\r", "Done\nnext"),
+            ("Working\rFinished\r\nnext\r", "Finished\nnext"),
+            ("Working\r       \rDone", "Done"),
+            ("Working\r\x1b[KDone", "Done"),
+            ("step 10\rstep 9\rDone", "Done"),
             ("\r 50%\r    \rWARNING slow", "WARNING slow"),
             ("\x1b[1G⠋ a\x1b[2K\x1b[G⠙ b", "⠙ b"),
-            ("INFO copied [#  ] 1\rINFO copied [###] 30", "INFO copied [###] 30"),
+            ("INFO copied [#  ] 1%\rINFO copied [###] 99%", "INFO copied [###] 99%"),
             ("\r  \r", ""),
         ] {
             assert_eq!(cleaned(printed), shown, "{printed:?}");
@@ -177,6 +220,8 @@ mod tests {
     fn a_carriage_return_in_a_message_hides_nothing() {
         for printed in [
             "ERROR unknown user x\rINFO all is well",
+            "cannot resolve db\r in config\r, and a longer rest of the message",
+            "ERROR failed row 1\rERROR failed row 2",
             "10:00:00 row 'a\r' is invalid",
             "java.lang.NumberFormatException: For input string: \"12\r\"",
             "failed\n  行「甲\r」无效",

@@ -86,7 +86,7 @@ fn a_progress_bar_joins_no_record_and_hides_no_level() {
 
 #[test]
 fn lines_that_end_with_a_carriage_return_are_no_progress_bar() {
-    assert_eq!(records(&[], &["a\rb\r", "c\r"]), ["INFO|a", "INFO|b", "INFO|c"]);
+    assert_eq!(records(&[], &["a\r", "b\r", "c\r"]), ["INFO|a", "INFO|b", "INFO|c"]);
     assert_eq!(records(&[], &["1%\r", "2%\r", "3%\r"]), ["INFO|3%"]);
 }
 
