@@ -5,20 +5,36 @@ use crate::tools::sidecar::time::{RawTimestamp, split_digits};
 
 /// The width of `critical`, the longest usual level.
 const LEVEL_COLUMN_BYTES: usize = 8;
+/// How many earlier lines are searched for the start of a YAML mapping.
+const YAML_LINES_MAX: usize = 32;
 
 /// Returns whether `line`, which follows `record`, is indented and starts with a level or a time.
 #[inline]
 pub(super) fn is_padded_header(record: &[u8], line: &[u8]) -> bool {
-    matches!(line, [b' ' | b'\t', ..]) && (has_time(line) || has_level(record, line))
+    let is_indented = matches!(line, [b' ' | b'\t', ..]);
+    is_indented && (has_time(line) || has_level(record, line)) && !is_dotnet_message(record, line)
 }
 
-fn has_time(line: &[u8]) -> bool {
+/// Returns whether `line` starts with a time and a message. A time alone is a printed value.
+pub(super) fn has_time(line: &[u8]) -> bool {
     let text = without_bracket(line);
-    let has_time_of_day = matches!(
-        split_digits(text),
-        ([_] | [_, _], [b':', b'0'..=b'5', b'0'..=b'9', b':', b'0'..=b'5', b'0'..=b'9', ..])
-    );
-    has_time_of_day || RawTimestamp::parse(text).is_some()
+    let rest = match split_digits(text) {
+        (
+            [_] | [_, _],
+            [b':', b'0'..=b'5', b'0'..=b'9', b':', b'0'..=b'5', b'0'..=b'9', rest @ ..],
+        ) => rest,
+        _ => RawTimestamp::parse(text).map_or(&[][..], |(_, rest)| rest),
+    };
+
+    let mut words = rest.split(u8::is_ascii_whitespace).skip(1);
+    !rest.starts_with(b":") && words.any(|word| !word.is_empty())
+}
+
+/// .NET writes a header such as `fail: Shop[0]`, and indents the message by its label's width.
+fn is_dotnet_message(record: &[u8], line: &[u8]) -> bool {
+    let header = record.split(|byte| *byte == b'\n').next().unwrap_or_default();
+    matches!(header.trim_ascii_end(), [b'a'..=b'z', _, _, _, b':', b' ', .., b'0'..=b'9', b']'])
+        && line.starts_with(b"      ")
 }
 
 fn has_level(record: &[u8], line: &[u8]) -> bool {
@@ -45,7 +61,7 @@ fn has_level(record: &[u8], line: &[u8]) -> bool {
 
     // Any other word must end within a level's column, and not be a key of YAML.
     let is_in_column = line.starts_with(b" ") && line.len() - rest.len() <= LEVEL_COLUMN_BYTES;
-    let mut lines = record.split(|byte| *byte == b'\n');
+    let mut lines = record.rsplit(|byte| *byte == b'\n').take(YAML_LINES_MAX);
     is_in_column && !(is_key && lines.any(|line| line.trim_ascii_end().ends_with(b":")))
 }
 

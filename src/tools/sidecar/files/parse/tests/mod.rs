@@ -229,6 +229,9 @@ fn an_indented_line_with_a_level_or_a_time_starts_a_record() {
 fn keys_source_code_and_frame_numbers_are_neither_levels_nor_times() {
     assert_records(&[
         "counts {\n  error: 1,\n  INFO: 2,\n  warn: 3\n}",
+        "ERROR a\njava.lang.AssertionError:\n  2027-01-04T10:00:00 (Instant)\n\tat a.B.c(B.java:1)",
+        "fail: Shop[0]\n      2027-01-04 10:00:00 job has failed\n      ERROR in it",
+        "dates [\n  2027-01-04T10:00:00.000Z,\n  04:12:33:ab:cd on eth0\n]",
         "settings:\n  port: 80\n  debug: true",
         "info: Shop[0]\n      Error: none\n      ERROR = 1\n  INFORMAL",
         "Traceback (most recent call last):\n  File \"a.py\", line 1\n    DEBUG or f()\nKeyError: 1",
