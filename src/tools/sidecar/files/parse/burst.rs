@@ -8,9 +8,10 @@ use std::sync::LazyLock;
 use std::time::Duration;
 
 use memchr::memmem::Finder;
-use memchr::{memchr, memrchr};
+use memchr::{memchr, memchr_iter, memrchr};
 
 use crate::record::Severity;
+use crate::tools::sidecar::files::parse::json::Members;
 use crate::tools::sidecar::files::parse::multiline::{
     self, Continuation, Multiline, TIME_SEARCH_BYTES, Trace,
 };
@@ -56,7 +57,8 @@ impl Burst {
     ) -> bool {
         let is_late = self.is_late || offset == self.pause;
         self.is_late = is_late && line.is_empty();
-        if is_late && is_another_failure(*trace, record, line) {
+        // A joined line may have been a plain print, which the next crash has nothing to do with.
+        if (is_late || self.count > 0) && is_another_failure(*trace, record, line) {
             return false;
         }
 
@@ -103,11 +105,24 @@ impl Burst {
     }
 }
 
-/// Returns whether a late `line` starts a stack trace that `record` would give a lower level.
+/// Returns whether `line` starts a stack trace that has another level than `record`.
 fn is_another_failure(trace: Trace, record: &[u8], line: &[u8]) -> bool {
-    multiline::starts_trace(line)
-        && trace.classified(record) == Trace::Log
-        && severity::of(record, Severity::Info) < Some(Severity::Error)
+    let starts_trace = multiline::starts_trace(line);
+    if !starts_trace && !unstated::is_stack_frame(line) || trace.classified(record) != Trace::Log {
+        return false;
+    }
+
+    match severity::of(record, Severity::Info).or_else(|| unstated::of(record)) {
+        Some(severity) => starts_trace && severity < Severity::Error,
+        // Java prints a class's name and its frames in separate writes.
+        None => starts_trace || !starts_with_class(record) && !unstated::names_exception(record),
+    }
+}
+
+/// Recognizes a qualified name, as in `shop.Declined: order 1`.
+fn starts_with_class(record: &[u8]) -> bool {
+    let name = record.split(|byte| matches!(byte, b':' | b' ' | b'\n')).next().unwrap_or_default();
+    name.windows(2).any(|pair| matches!(pair, [b'.' | b'$', b'A'..=b'Z']))
 }
 
 #[inline]
@@ -174,7 +189,8 @@ fn starts_event(line: &[u8]) -> bool {
     let is_unix_time =
         |word: &[u8]| matches!(split_digits(word).0, [b'1', _, _, _, _, _, _, _, _, _]);
 
-    line.starts_with(b"{\"")
+    Members::of(line).is_some()
+        || is_logfmt(line) && memchr_iter(b'=', line).nth(1).is_some()
         || severity::of(line, Severity::Info).is_some()
         || line[..line.len().min(96)].split(|it| matches!(it, b' ' | b'[')).any(is_unix_time)
         // The recognizer has refused it, and so it is a padded header or an indented trace.

@@ -72,7 +72,7 @@ pub(crate) fn names_exception(record: &[u8]) -> bool {
 }
 
 /// A sentence may begin with `at` or `from` too, so these need a call or a line number.
-fn is_stack_frame(line: &[u8]) -> bool {
+pub(crate) fn is_stack_frame(line: &[u8]) -> bool {
     let has = |part: &[u8]| memmem::find(line, part).is_some();
     let has_line_number = || line.windows(2).any(|pair| matches!(pair, [b':', b'0'..=b'9']));
 

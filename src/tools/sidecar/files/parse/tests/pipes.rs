@@ -150,6 +150,8 @@ fn another_event_in_the_burst_stays_apart() {
         "INFO b",
         "    INFO b",
         "{\"a\":1}",
+        "{ \"a\": 1 }",
+        "msg=b user=1",
         "1799069309: b",
         "GET /cart 200",
         "panic: b",
@@ -190,6 +192,14 @@ fn a_later_stack_trace_neither_takes_nor_changes_the_level_of_another_line() {
     }
 
     assert_eq!(records(&[], &["ERROR a\n", java]), [format!("ERROR|ERROR a\n{java}")]);
+    assert_burst(&["WARN a\nprinted", python]);
+
+    let frame = "\tat shop.Shop.pay(Shop.java:1)";
+    assert_eq!(records(&[], &["logged in\n", frame])[0], "INFO|logged in");
+    assert_eq!(
+        records(&[], &["shop.Declined\n", frame]),
+        [format!("ERROR|shop.Declined\n{frame}")]
+    );
     assert_burst(&[&format!("WARN a\n{python}\nmore of its message"), "INFO b", python]);
 }
 
