@@ -15,7 +15,8 @@ use crate::tools::sidecar::files::parse::json::Members;
 use crate::tools::sidecar::files::parse::multiline::{
     self, Continuation, Multiline, TIME_SEARCH_BYTES, Trace,
 };
-use crate::tools::sidecar::files::parse::severity::{self, unstated};
+use crate::tools::sidecar::files::parse::severity;
+use crate::tools::sidecar::files::parse::severity::unstated::{self, PYTHON_TRACEBACK};
 use crate::tools::sidecar::time::{RawTimestamp, split_digits};
 
 /// A pause of this length ends a burst. A longer one would join access lines to errors.
@@ -60,6 +61,15 @@ impl Burst {
         // A joined line may have been a plain print, which the next crash has nothing to do with.
         if (is_late || self.count > 0) && is_another_failure(*trace, record, line) {
             return false;
+        }
+
+        // A traceback may begin after an unfinished line, or after a log line without a header.
+        if *trace == Trace::Start && record.ends_with(PYTHON_TRACEBACK) {
+            *trace = Trace::Python;
+        }
+        if line == PYTHON_TRACEBACK && !is_late && introduces_trace(*trace, record) {
+            *trace = Trace::Python;
+            return true;
         }
 
         if Multiline::Traces.continues(Continuation::Trace, trace, record, line) {
@@ -117,6 +127,14 @@ fn is_another_failure(trace: Trace, record: &[u8], line: &[u8]) -> bool {
         // Java prints a class's name and its frames in separate writes.
         None => starts_trace || !starts_with_class(record) && !unstated::names_exception(record),
     }
+}
+
+/// Returns whether `record` is a line such as `Internal Server Error: /cart`, without a level.
+fn introduces_trace(trace: Trace, record: &[u8]) -> bool {
+    let mut words = record.split(|byte| !byte.is_ascii_alphabetic());
+    trace == Trace::Start
+        && words.any(|word| matches!(word, b"Error" | b"Exception" | b"exception"))
+        && severity::of(record, Severity::Info).is_none()
 }
 
 /// Recognizes a qualified name, as in `shop.Declined: order 1`.
@@ -197,7 +215,7 @@ fn starts_event(line: &[u8]) -> bool {
         || matches!(line, [b' ' | b'\t', ..])
         || multiline::starts_trace(line)
         || unstated::is_warning(line)
-        || unstated::of_priority(line).is_some()
+        || unstated::of_prefix(line).is_some()
         || HTTP_METHODS.iter().any(is_request)
 }
 

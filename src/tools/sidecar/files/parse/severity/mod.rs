@@ -242,7 +242,7 @@ fn of_any_name(name: &[u8]) -> Option<Severity> {
         b"debug" | b"debu" | b"dbug" | b"dbg" | b"fine" => Severity::Debug,
         b"info" | b"inf" | b"information" | b"notice" => Severity::Info,
         b"warn" | b"warning" | b"wrn" => Severity::Warn,
-        b"error" | b"erro" | b"err" | b"severe" | b"fail" => Severity::Error,
+        b"error" | b"erro" | b"eror" | b"err" | b"severe" | b"fail" => Severity::Error,
         b"fatal" | b"fata" | b"ftl" | b"critical" | b"crit" | b"alert" | b"emerg"
         | b"emergency" | b"panic" | b"pani" | b"dpanic" => Severity::Fatal,
         _ => return None,

@@ -1,5 +1,5 @@
 //! The severity of a program's output that states no level, but is a runtime's report or
-//! has a syslog priority.
+//! has a prefix that only consoles use.
 
 use std::sync::LazyLock;
 
@@ -9,7 +9,9 @@ use memchr::memmem::{self, Finder};
 use crate::record::Severity;
 use crate::tools::sidecar::files::parse::multiline;
 use crate::tools::sidecar::settings::severity_of_priority;
+use crate::tools::sidecar::time::split_digits;
 
+pub(crate) const PYTHON_TRACEBACK: &[u8] = b"Traceback (most recent call last):";
 /// Room for a source file's path, which precedes the word.
 const WARNING_START_BYTES: usize = 256;
 
@@ -17,7 +19,7 @@ static WARNING_END: LazyLock<Finder<'static>> = LazyLock::new(|| Finder::new(b"a
 
 #[inline]
 pub(crate) fn of(record: &[u8]) -> Option<Severity> {
-    if let Some(severity) = of_priority(record) {
+    if let Some(severity) = of_prefix(record) {
         return Some(severity);
     }
 
@@ -26,23 +28,47 @@ pub(crate) fn of(record: &[u8]) -> Option<Severity> {
         return Some(Severity::Warn);
     }
 
-    let end = memchr(b'\n', record)?;
-    let mut further = record[end + 1..].split(|byte| *byte == b'\n');
-    let is_failure = if names_exception(record) {
-        further.any(|line| matches!(line, [b' ' | b'\t', ..]) || is_stack_frame(line))
-    } else {
-        further.any(is_stack_frame)
-    };
+    let end = memchr(b'\n', record).unwrap_or(record.len());
+    let is_failure = is_ruby_exception(&record[..end]) || end < record.len() && has_trace(record);
     is_failure.then_some(Severity::Error)
 }
 
-/// Reads the prefix with which services give systemd a line's priority, as in `<4>`.
+/// Reads npm's `npm error`, a level before dashes as in `warn --- `, and the syslog priority that
+/// services give systemd, as in `<4>`.
 #[inline]
-pub(crate) fn of_priority(line: &[u8]) -> Option<Severity> {
-    match line {
-        [b'<', digit @ b'0'..=b'7', b'>', ..] => Some(severity_of_priority(digit - b'0')),
-        _ => None,
-    }
+pub(crate) fn of_prefix(line: &[u8]) -> Option<Severity> {
+    let (text, is_npm) = match line {
+        [b'<', digit @ b'0'..=b'7', b'>', ..] => return Some(severity_of_priority(digit - b'0')),
+        [b'n', b'p', b'm', b' ', text @ ..] => (text, true),
+        _ => (line, false),
+    };
+
+    let (name, rest) = text.split_at(text.iter().take_while(|it| it.is_ascii_lowercase()).count());
+    let is_set_off = match rest {
+        [b'-', b'-', ..] | [b' ', b'-', b' ' | b'-', ..] => true,
+        [] | [b' ', ..] => is_npm,
+        _ => false,
+    };
+    // Such a word may be a part of the message, and so must not lower the severity.
+    if is_set_off { Some(super::of_name(name)?.max(Severity::Info)) } else { None }
+}
+
+/// Recognizes ``a.rb:1:in `f': message (Class)``, which may be the whole report.
+#[inline]
+fn is_ruby_exception(line: &[u8]) -> bool {
+    line.ends_with(b")")
+        && memmem::find(line, b".rb:").is_some_and(|at| {
+            !line[..at].contains(&b' ') && split_digits(&line[at + 4..]).1.starts_with(b":in ")
+        })
+}
+
+fn has_trace(record: &[u8]) -> bool {
+    let lines = || record.split(|byte| *byte == b'\n');
+    let is_indented = |line: &[u8]| matches!(line, [b' ' | b'\t', ..]);
+
+    lines().any(|line| line.ends_with(PYTHON_TRACEBACK))
+        || lines().skip(1).any(is_stack_frame)
+        || names_exception(record) && lines().skip(1).any(is_indented)
 }
 
 /// Recognizes `a.py:1: FutureWarning: `, `(node:1) DeprecationWarning: ` and `a.rb:1: warning: `.

@@ -369,10 +369,10 @@ fn json_lines_become_typed_fields_and_other_lines_stay_text() {
 #[test]
 fn auto_reads_json_and_logfmt_and_expects_other_text() {
     let pairs = r#"time=2023-11-14T22:13:20Z level=WARN msg="stock \"low\"\n" a.b=x=y n= file=2"#;
-    let text = format!("{pairs}\n{{\"msg\":\"b\",\"n\":1}}\nlvl=error took=5ms \nplain\n");
+    let text = format!("{pairs}\n{{\"msg\":\"b\",\"n\":1}}\nlvl=eror took=5ms \nplain\n");
     let mut feed = Feed::new("parse = 'auto'", 999);
 
-    assert_eq!(feed.add(text, AT_END, 0), ["stock \"low\"\n", "b", "lvl=error took=5ms ", "plain"]);
+    assert_eq!(feed.add(text, AT_END, 0), ["stock \"low\"\n", "b", "lvl=eror took=5ms ", "plain"]);
     let first = "WARN 1700000000 a.b=x=y n= _file=2";
     assert_eq!(feed.out.details, [first, "INFO 0 n=Signed(1)", "ERROR 0 took=5ms", "INFO 0"]);
     assert_eq!(feed.parser.counts.unparsed, 0);

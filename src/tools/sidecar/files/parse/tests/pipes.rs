@@ -228,6 +228,12 @@ fn a_report_without_a_level_gets_one() {
         ("INFO", "Listening\n  at http://shop.example:80\n  at least one (or two)\n  at 10:00"),
         ("INFO", "::1 - - \"GET /\" 200 \"FutureWarning: x\""),
         ("INFO", "handles KeyError"),
+        ("INFO", "error rate is 0"),
+        ("ERROR", "npm error Missing script"),
+        ("WARN", "warn --- no configuration"),
+        ("ERROR", "a.rb:1:in `<main>': no database (RuntimeError)"),
+        ("ERROR", "Connecting... Traceback (most recent call last):\n  File \"a\"\nKeyError: 1"),
+        ("ERROR", "Server Error: /\nTraceback (most recent call last):\n  File \"a\"\nKeyError: 1"),
         ("ERROR", "<3>no server is available"),
     ] {
         assert_eq!(records(&[], &[text]), [format!("{level}|{text}")]);
