@@ -90,13 +90,15 @@ fn after_a_stop_the_remaining_processes_get_time_to_end() {
 fn a_process_that_outlasts_that_time_is_killed_and_the_last_record_says_so() {
     let output = run(&shell_with_server("", "echo no", "kill -TERM 1; sleep 60 & wait"));
     assert_eq!((output.status.code(), &*output.stdout), (Some(143), &b"no\n"[..]));
-    assert!(records(&output).contains("did not stop in time, and were killed"), "{output:?}");
+    assert!(records(&output).contains("its remaining processes were killed"), "{output:?}");
 }
 
 #[test]
 fn without_a_stop_the_remaining_processes_are_only_killed() {
-    let output = run(&shell_with_server("", "echo asked", "exit 3"));
+    let reload_and_fail = "trap 'exit 3' HUP; kill -HUP 1; sleep 60 & wait";
+    let output = run(&shell_with_server("", "echo asked", reload_and_fail));
     assert_eq!((output.status.code(), &*output.stdout), (Some(3), &b""[..]));
+    assert!(records(&output).contains("its remaining processes were killed"), "{output:?}");
 }
 
 #[test]

@@ -77,6 +77,17 @@ fn a_signal_that_the_program_survives_or_the_caller_ignores_does_not_cut_the_out
 }
 
 #[test]
+fn a_signal_that_only_the_program_gets_does_not_cut_the_output() {
+    let host = Host::new();
+    let mut run = host.wrapped(&[], &format!("{OVERFLOW}; kill $$")).spawn().unwrap();
+    await_last_record(&host);
+
+    assert!(!host.last_record().to_string().contains("console"));
+    assert_eq!(read_console(&mut run).len(), 100_000);
+    assert_eq!(await_exit(&mut run).signal(), Some(libc::SIGTERM));
+}
+
+#[test]
 fn a_stop_after_the_end_gives_up_a_blocked_console_and_says_so() {
     let host = Host::new();
     let mut run = host.wrapped(&[], OVERFLOW).spawn().unwrap();

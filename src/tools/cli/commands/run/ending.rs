@@ -43,7 +43,7 @@ pub(super) struct Ending {
     pub(super) is_requested: bool,
     pub(super) duration: Duration,
     pub(super) memory_peak_bytes: u64,
-    /// Whether other processes of the container have not obeyed a stop request in time.
+    /// Whether other processes of the container were still running, and so were killed.
     pub(super) has_killed_others: bool,
     /// Whether a descendant can still write to the program's output.
     pub(super) is_output_open: bool,
@@ -96,7 +96,7 @@ impl Ending {
         let seconds = self.duration.as_secs_f64();
         let mut message = format!("{program} {how} after {seconds:.3} s");
         if self.has_killed_others {
-            message += "; its remaining processes did not stop in time, and were killed";
+            message += "; its remaining processes were killed";
         }
         if self.is_output_open {
             message += "; the output of its remaining processes is not sent";

@@ -26,6 +26,8 @@ use crate::{Client, Config, Severity};
 const ATTRIBUTES_BYTES: usize = 128;
 /// The time beyond `close.deadline` after which the logger counts as stuck, as on a hung disk.
 const LOGGER_GRACE: Duration = Duration::from_secs(3);
+/// Limits `close.deadline` for a corrected last record, so that an outage does not cost it twice.
+const RESEND_DEADLINE: Duration = Duration::from_secs(1);
 
 #[derive(Clone)]
 pub(super) struct Logger {
@@ -70,12 +72,26 @@ impl Logger {
     pub(super) fn finish(&self, queue: &Queue, ending: &Ending, events: &mut Events) {
         queue.end(ending.clone());
 
-        let deadline = self.config.settings().map_or(Duration::ZERO, |it| it.client.close_deadline);
-        let timeout = deadline + LOGGER_GRACE;
+        let timeout = self.close_deadline() + LOGGER_GRACE;
         events.wait_while(Some(timeout), |events| events.is_logging);
         if events.is_logging {
             warn(&format!("records may be lost: logging has not finished within {timeout:?}"));
         }
+    }
+
+    /// Sends a corrected last record after [`Logger::finish`], with another client.
+    pub(super) fn resend(&self, ending: &Ending, events: &mut Events) {
+        let mut logger = self.clone();
+        let millis = self.close_deadline().min(RESEND_DEADLINE).as_millis();
+        let _valid = logger.config.set("close.deadline", &format!("{millis}ms"));
+
+        let queue = Arc::new(Queue::new(self.clock));
+        logger.start(queue.clone(), events);
+        logger.finish(&queue, ending, events);
+    }
+
+    fn close_deadline(&self) -> Duration {
+        self.config.settings().map_or(Duration::ZERO, |it| it.client.close_deadline)
     }
 
     fn run(&self, queue: &Queue) -> Result<(), Box<dyn Error>> {

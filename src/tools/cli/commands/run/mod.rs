@@ -27,6 +27,8 @@ use std::process::Command;
 use std::sync::Arc;
 use std::time::Duration;
 
+use libc::{SIGINT, SIGQUIT, SIGTERM};
+
 use crate::primitives::clock::Clock;
 use crate::sys::fs::{stderr, stream};
 use crate::sys::memory::allocator;
@@ -116,7 +118,8 @@ fn supervise(arguments: &Arguments, inherited: Inherited) -> Result<Status, Box<
     };
 
     // A request that the program has survived, such as one to reload, is none to give up.
-    events.is_stopping = ending.is_requested;
+    events.is_stopping = ending.is_requested && events.has_any_stop_request();
+    let ended_at = clock.moment();
 
     if is_process_one() {
         end_container(&mut ending, &mut events);
@@ -129,6 +132,10 @@ fn supervise(arguments: &Arguments, inherited: Inherited) -> Result<Status, Box<
     }
 
     if let Some(logger) = &logger {
+        // The copiers need a moment even if the remaining processes have used up the time.
+        let rest = CONSOLE_TIMEOUT.saturating_sub(clock.moment().since(ended_at));
+        events.wait_while(Some(rest.max(PIPES_TIMEOUT)), Events::is_copying);
+
         finish_output(logger, &queue, &mut ending, &mut events);
     }
     Ok(ending.own_status())
@@ -138,10 +145,12 @@ fn supervise(arguments: &Arguments, inherited: Inherited) -> Result<Status, Box<
 fn end_container(ending: &mut Ending, events: &mut Events) {
     others::wait(events, PIPES_TIMEOUT);
 
-    if ending.is_requested || events.has_any_stop_request() {
-        ending.has_killed_others = !others::terminate(events);
+    // A script may have handled the request and exited. SIGHUP may have been one to reload.
+    let has_request = [SIGTERM, SIGINT, SIGQUIT].into_iter().any(|it| events.has_stop_request(it));
+    if ending.is_requested || has_request {
+        others::terminate(events);
     }
-    others::kill(events);
+    ending.has_killed_others = others::kill(events);
 
     // The pipes can end now.
     stream::remove_stand_ins();
@@ -150,7 +159,6 @@ fn end_container(ending: &mut Ending, events: &mut Events) {
 /// Waits until the records are delivered, and the console has the rest of the output. Notes in
 /// `ending` if it does not get that.
 fn finish_output(logger: &Logger, queue: &Queue, ending: &mut Ending, events: &mut Events) {
-    events.wait_while(Some(CONSOLE_TIMEOUT), Events::is_copying);
     ending.console_loss = events.console_loss();
     logger.finish(queue, ending, events);
 
@@ -167,9 +175,7 @@ fn finish_output(logger: &Logger, queue: &Queue, ending: &mut Ending, events: &m
     if loss > ending.console_loss {
         ending.console_loss = loss;
         if !events.is_logging {
-            let queue = Arc::new(Queue::new(logger.clock));
-            logger.start(queue.clone(), events);
-            logger.finish(&queue, ending, events);
+            logger.resend(ending, events);
         }
     }
 }

@@ -15,22 +15,23 @@ const TERM_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long to wait for those that have got SIGKILL. That may not have reached another user's.
 const KILL_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Passes on a stop request, which a shell dies of without forwarding it. Returns whether all have
-/// ended in time.
-pub(super) fn terminate(events: &mut Events) -> bool {
+/// Passes on a stop request, which a shell dies of without forwarding it.
+pub(super) fn terminate(events: &mut Events) {
     signal_all(SIGTERM);
-    wait(events, TERM_TIMEOUT)
+    wait(events, TERM_TIMEOUT);
 }
 
-pub(super) fn kill(events: &mut Events) {
+/// Returns whether any were left.
+pub(super) fn kill(events: &mut Events) -> bool {
+    let had_children = has_children();
     signal_all(SIGKILL);
     wait(events, KILL_TIMEOUT);
+    had_children
 }
 
-/// Reaps them for at most `timeout`, and returns whether all have ended.
-pub(super) fn wait(events: &mut Events, timeout: Duration) -> bool {
+/// Reaps them until all have ended, for at most `timeout`.
+pub(super) fn wait(events: &mut Events, timeout: Duration) {
     events.wait_while(Some(timeout), |_| has_children());
-    !has_children()
 }
 
 /// Reaps the children that have ended, and returns whether any remain.
