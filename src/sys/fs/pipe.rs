@@ -38,3 +38,16 @@ pub(crate) fn read_available(pipe: &PipeReader) -> Vec<u8> {
     let _count = pipe.take(available.unsigned_abs().into()).read_to_end(&mut bytes);
     bytes
 }
+
+/// Raises the capacity of `pipe` if the system allows that.
+pub(crate) fn enlarge(pipe: &PipeReader, bytes: c_int) {
+    #[cfg(target_os = "linux")]
+    // SAFETY: the requests take at most one integer.
+    unsafe {
+        if libc::fcntl(pipe.as_raw_fd(), libc::F_GETPIPE_SZ) < bytes {
+            libc::fcntl(pipe.as_raw_fd(), libc::F_SETPIPE_SZ, bytes);
+        }
+    }
+    #[cfg(not(target_os = "linux"))]
+    let _fixed_there = (pipe, bytes);
+}

@@ -54,6 +54,13 @@ fn the_console_gets_every_byte_at_once_and_in_order() {
 }
 
 #[test]
+fn a_large_last_write_that_does_not_wait_reaches_a_file() {
+    // Node.js writes like this before `process.exit`.
+    let write = "dd if=/dev/zero bs=400000 count=1 oflag=nonblock status=none";
+    assert_same(&Host::new(), &format!("$W {write} >out; wc -c <out"));
+}
+
+#[test]
 fn lines_stay_whole_on_a_pipe_that_another_program_shares() {
     let host = Host::new();
     // awk writes each line by itself. The reader takes small pieces, so the pipe is mostly full.

@@ -74,6 +74,10 @@ impl Console {
         Ok(Self { number, watched, has_reader: true, kind, loss: None, main_thread })
     }
 
+    pub(super) fn is_file_or_terminal(&self) -> bool {
+        matches!(self.kind, Kind::File | Kind::Terminal)
+    }
+
     pub(super) fn write(&mut self, mut bytes: &[u8]) {
         while !bytes.is_empty() {
             if !self.has_reader {

@@ -25,6 +25,9 @@ use crate::sys::thread;
 
 /// The default capacity of a pipe.
 const READ_BYTES: usize = 64 << 10;
+/// Node.js waits for a file or a terminal, but at `process.exit` drops what a pipe has not taken.
+/// More than this would soon use up the 64 MiB that Linux allows all pipes of a user.
+const LARGE_PIPE_BYTES: libc::c_int = 512 << 10;
 const PYTHON_UNBUFFERED: &str = "PYTHONUNBUFFERED";
 
 /// Gives `command` a pipe for each standard stream that is open, and starts their copiers.
@@ -96,13 +99,17 @@ impl Copier {
             numbers.iter().try_for_each(|number| stream::displace(*number, &writer))?;
         }
 
+        let console = Console::new(stream::standard(numbers[0]), &writer, events.notifier())?;
+        if console.is_file_or_terminal() {
+            pipe::enlarge(&reader, LARGE_PIPE_BYTES);
+        }
+
         let reader = Arc::new(reader);
         let source =
             Source { pipe: Some(reader.clone()), index, queue: queue.clone(), rest: vec![] };
         let source = Arc::new(Mutex::new(source));
         let (wake_up, waker) = io::pipe()?;
 
-        let console = Console::new(stream::standard(numbers[0]), &writer, events.notifier())?;
         let shared = source.clone();
         let ended = events.on_drop(Event::CopierEnded);
         events.copiers_running += 1;
