@@ -7,7 +7,7 @@
   <artifactId>logdrive</artifactId>
   <version>0.2.6</version>
   <name>logdrive</name>
-  <description>Crash-safe, high-throughput log shipping: client, Logback and Log4j 2 appenders, java.util.logging handler, Spring Boot integration</description>
+  <description>Crash-safe, high-throughput log shipping: client, Logback and Log4j 2 appenders, java.util.logging handler, Spring Boot and Dropwizard integrations</description>
   <licenses>
     <license><name>MIT</name></license>
     <license><name>Apache-2.0</name></license>
@@ -18,6 +18,7 @@
     <!-- The jar is compiled against these; make java runs tests with other versions, too. -->
     <logback.version>1.3.16</logback.version>
     <log4j.version>2.25.3</log4j.version>
+    <dropwizard.version>3.0.16</dropwizard.version>
     <!-- Only the tests use these. -->
     <juli.version>11.0.29</juli.version>
     <jboss.version>2.1.19.Final</jboss.version>
@@ -62,6 +63,38 @@
       <optional>true</optional>
     </dependency>
     <dependency>
+      <groupId>com.fasterxml.jackson.core</groupId>
+      <artifactId>jackson-databind</artifactId>
+      <version>2.19.0</version>
+      <scope>provided</scope>
+      <optional>true</optional>
+    </dependency>
+    <!-- Without their dependencies, whose bridges to SLF4J would take over the tests of other frameworks. -->
+    <dependency>
+      <groupId>io.dropwizard</groupId>
+      <artifactId>dropwizard-logging</artifactId>
+      <version>${dropwizard.version}</version>
+      <scope>provided</scope>
+      <optional>true</optional>
+      <exclusions><exclusion><groupId>*</groupId><artifactId>*</artifactId></exclusion></exclusions>
+    </dependency>
+    <dependency>
+      <groupId>io.dropwizard</groupId>
+      <artifactId>dropwizard-jackson</artifactId>
+      <version>${dropwizard.version}</version>
+      <scope>provided</scope>
+      <optional>true</optional>
+      <exclusions><exclusion><groupId>*</groupId><artifactId>*</artifactId></exclusion></exclusions>
+    </dependency>
+    <dependency>
+      <groupId>io.dropwizard</groupId>
+      <artifactId>dropwizard-util</artifactId>
+      <version>${dropwizard.version}</version>
+      <scope>provided</scope>
+      <optional>true</optional>
+      <exclusions><exclusion><groupId>*</groupId><artifactId>*</artifactId></exclusion></exclusions>
+    </dependency>
+    <dependency>
       <groupId>io.opentelemetry</groupId>
       <artifactId>opentelemetry-api</artifactId>
       <version>1.68.0</version>
@@ -71,12 +104,6 @@
       <groupId>org.junit.jupiter</groupId>
       <artifactId>junit-jupiter</artifactId>
       <version>5.13.4</version>
-      <scope>test</scope>
-    </dependency>
-    <dependency>
-      <groupId>com.fasterxml.jackson.core</groupId>
-      <artifactId>jackson-databind</artifactId>
-      <version>2.19.0</version>
       <scope>test</scope>
     </dependency>
     <dependency>

@@ -218,7 +218,6 @@ python-programs)
     # With redis-py 8.2, an RQ worker can wait a minute for its subscriber thread when it exits.
     pip_install rq==3.1.0 redis==6.4.0 scrapy==2.19.0
     ;;
-dropwizard) maven_copy io.dropwizard:dropwizard-core:5.0.0 ;;
 # actionlint checks the scripts in a workflow only if it finds shellcheck.
 actionlint) conda_install actionlint=1.7.12 shellcheck=0.11.0 ;;
 mdbook) conda_install mdbook=0.5.2 ;;

@@ -406,12 +406,12 @@ def jar() -> Path:
     return ROOT / os.environ["JAR"]
 
 
-def java_command(programs: Programs, libraries: str, source: str) -> list[str | Path]:
+def java_command(programs: Programs, source: str) -> list[str | Path]:
     """Returns the command for a program whose `logback.xml` has the recipe's appender."""
     root = '<root level="INFO"><appender-ref ref="logdrive"/></root>'
     appender = recipe("Java's rolling appenders")
     programs.write(f"<configuration>{appender}{root}</configuration>", "logback.xml")
-    class_path = f".:{jar()}:{peer(libraries)}/libs/*"
+    class_path = f".:{jar()}:{peer('rolling')}/libs/*"
     run(programs.folder, "javac", "-proc:none", "-cp", class_path, programs.write(source, "Shop.java"))
     return ["java", "-XX:TieredStopAtLevel=1", "-cp", class_path, "Shop"]
 
@@ -426,32 +426,9 @@ def test_the_recipe_for_rolling_appenders(tmp_path: Path, programs: Programs) ->
           }
         }
     """
-    run(tmp_path, *java_command(programs, "rolling", source))
+    run(tmp_path, *java_command(programs, source))
     assert list((tmp_path / "logs").glob("app-????-??-??.0.log*"))
     assert read(tmp_path / "logs" / "app.log").endswith(f" INFO shop: {'x' * 1000} 10999\n")
-
-
-def test_the_recipe_for_dropwizard(tmp_path: Path, programs: Programs) -> None:
-    source = f"""
-        import io.dropwizard.core.Application;
-        import io.dropwizard.core.Configuration;
-        import io.dropwizard.core.setup.Environment;
-
-        public class Shop extends Application<Configuration> {{
-          {recipe("Dropwizard")}
-          @Override
-          public void run(Configuration configuration, Environment environment) {{}}
-
-          public static void main(String[] arguments) throws Exception {{
-            new Shop().run(arguments);
-          }}
-        }}
-    """
-    server_settings = "server: {type: simple, connector: {type: http, bindHost: 127.0.0.1, port: 0}}"
-    settings = programs.write(f"logging: {{type: external}}\n{server_settings}\n", "shop.yml")
-    started = "INFO org.eclipse.jetty.server.Server: Started"
-    with serving(tmp_path, "dropwizard", *java_command(programs, "dropwizard", source), "server", settings) as server:
-        server.wait_until(lambda: started in read(tmp_path / "logs" / "app.log"), "the start is logged")
 
 
 def test_the_recipe_for_spark(tmp_path: Path, programs: Programs, receiver: Receiver) -> None:

@@ -3,6 +3,10 @@
 module io.logdrive {
   requires static ch.qos.logback.classic;
   requires static ch.qos.logback.core;
+  requires static com.fasterxml.jackson.databind;
+  requires static io.dropwizard.jackson;
+  requires static io.dropwizard.logging;
+  requires static io.dropwizard.util;
   requires static java.desktop;
   requires static java.logging;
   requires static micrometer.core;
@@ -15,6 +19,7 @@ module io.logdrive {
   requires static spring.core;
 
   exports io.logdrive;
+  exports io.logdrive.dropwizard;
   exports io.logdrive.jul;
   exports io.logdrive.log4j2;
   exports io.logdrive.logback;
