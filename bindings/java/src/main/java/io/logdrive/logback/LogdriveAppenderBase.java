@@ -49,6 +49,9 @@ public abstract class LogdriveAppenderBase<E> extends UnsynchronizedAppenderBase
 
   private Set<Status> earlierReloads = Collections.emptySet();
 
+  /** Dropwizard builds such an appender again when it applies its file a second time, as tests do. */
+  private boolean isFromDropwizardYaml;
+
   LogdriveAppenderBase() {}
 
   @Override
@@ -162,6 +165,7 @@ public abstract class LogdriveAppenderBase<E> extends UnsynchronizedAppenderBase
       core.beginLines(new Margins(encoder::headerBytes, encoder::footerBytes, true));
     }
     earlierReloads = reloads();
+    isFromDropwizardYaml = DropwizardSetup.appliesYaml();
     core.control(levels(core));
     super.start();
   }
@@ -222,6 +226,11 @@ public abstract class LogdriveAppenderBase<E> extends UnsynchronizedAppenderBase
     core = null;
     if (open == null) {
       return;
+    }
+
+    if (!isFromDropwizardYaml && DropwizardSetup.removesAppenders()) {
+      warn("Dropwizard has removed it, so it sends nothing more; in Dropwizard 3 and newer, declare it with 'type: logdrive'"
+          + " under logging.appenders in the YAML file instead");
     }
 
     if (isReloading()) {

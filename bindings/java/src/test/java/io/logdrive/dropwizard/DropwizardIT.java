@@ -26,6 +26,8 @@ import java.util.stream.IntStream;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.ValueSource;
 
 /** Runs the shaded jar of src/test/dropwizard against a receiver. .ci/java builds it and selects this class. */
 class DropwizardIT {
@@ -36,6 +38,7 @@ class DropwizardIT {
   /** The end of a file whose last section is {@code server}. */
   private static final String CONNECTOR = "  type: simple\n  connector: {type: http, bindHost: 127.0.0.1, port: 0}\n";
 
+  private static final String REMOVED = "logdrive: appender 'xml': Dropwizard has removed it";
   private static final List<String> IMPORT = List.of("card 4111222233334444 charged", "import failed", "import audited");
 
   private final HttpClient http = HttpClient.newBuilder().version(HttpClient.Version.HTTP_1_1).proxy(HttpClient.Builder.NO_PROXY).build();
@@ -308,5 +311,16 @@ class DropwizardIT {
 
     assertSentOnce(IMPORT.toArray(String[]::new));
     assertEquals("", read("stderr"));
+  }
+
+  /** Dropwizard removes it when the application is created, or else when it applies the file. */
+  @ParameterizedTest
+  @ValueSource(booleans = {false, true})
+  void removingTheAppenderOfLogbackXmlWarns(boolean keepsLogback) throws Exception {
+    writeLogbackXml();
+    run(0, "import", "logging: {level: INFO}", "-DkeepsLogback=" + keepsLogback);
+
+    assertEquals(1, read("stderr").lines().filter(line -> line.startsWith(REMOVED)).count(), this::output);
+    assertFalse(receiver.texts().contains("import failed"));
   }
 }
