@@ -16,15 +16,15 @@ use crate::obstacle::Obstacle;
 use crate::origin::Location;
 use crate::originals::Object;
 use crate::records::{self, Output, Problem, RecordHandler};
+use crate::replacement::Replacement;
 use crate::statics::{self, intern};
 use crate::style::Style;
 use crate::watch::Scrutiny;
 use crate::{calls, extras, percent, values};
 
 /// The descriptor that takes the place of `logging.Logger._log`.
-#[pyclass(frozen, dict, module = "logdrive._native")]
+#[pyclass(extends = Replacement, frozen, module = "logdrive._native")]
 pub(crate) struct Accelerator {
-    original: Py<PyAny>,
     bypass: Bypass,
     /// `collections.abc.Mapping`.
     mapping: Py<PyAny>,
@@ -57,10 +57,13 @@ struct Readers<'py> {
 #[pymethods]
 impl Accelerator {
     #[new]
-    fn new(original: Py<PyAny>, bypass: &Bound<'_, PyAny>) -> PyResult<Self> {
+    fn new(
+        original: Bound<'_, PyAny>,
+        bypass: &Bound<'_, PyAny>,
+    ) -> PyResult<PyClassInitializer<Self>> {
         forced_unwind::park_instead();
         let mapping = bypass.py().import("collections.abc")?.getattr("Mapping")?.unbind();
-        Ok(Self { original, bypass: bypass.extract()?, mapping })
+        Ok(Replacement::of(original)?.add_subclass(Self { bypass: bypass.extract()?, mapping }))
     }
 
     fn __get__<'py>(
@@ -88,25 +91,12 @@ impl Accelerator {
     /// Only a wrapper of `_log` calls the unbound method.
     #[pyo3(signature = (*positional, **keywords))]
     fn __call__<'py>(
-        &self,
+        slf: &Bound<'py, Self>,
         positional: &Bound<'py, PyTuple>,
         keywords: Option<&Bound<'py, PyDict>>,
     ) -> PyResult<Bound<'py, PyAny>> {
         forced_unwind::park_instead();
-        self.original.bind(positional.py()).call(positional, keywords)
-    }
-
-    /// `inspect` and `unittest.mock` recognize a function by `isinstance`, which reads this.
-    #[getter(__class__)]
-    fn class<'py>(&self, py: Python<'py>) -> Bound<'py, PyType> {
-        forced_unwind::park_instead();
-        self.original.bind(py).get_type()
-    }
-
-    /// Gives it the attributes of a function, such as `__code__`.
-    fn __getattr__<'py>(&self, name: &Bound<'py, PyString>) -> PyResult<Bound<'py, PyAny>> {
-        forced_unwind::park_instead();
-        self.original.bind(name.py()).getattr(name)
+        Replacement::original(slf.as_super()).call(positional, keywords)
     }
 }
 
@@ -120,13 +110,13 @@ impl BoundAccelerator {
     ) -> PyResult<Bound<'py, PyAny>> {
         forced_unwind::park_instead();
         let py = positional.py();
-        let accelerator = self.accelerator.get();
+        let accelerator = self.accelerator.bind(py);
         let logger = self.logger.bind(py);
 
-        if accelerator.log_directly(logger, positional, keywords)? {
+        if Accelerator::log_directly(accelerator, logger, positional, keywords)? {
             return Ok(py.None().into_bound(py));
         }
-        accelerator.original_of(logger)?.call(positional, keywords)
+        Accelerator::original_of(accelerator, logger)?.call(positional, keywords)
     }
 
     /// Gives it the attributes of a method, such as `__name__` and `__self__`.
@@ -159,39 +149,43 @@ impl BoundAccelerator {
 
 impl BoundAccelerator {
     fn original<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyAny>> {
-        self.accelerator.get().original_of(self.logger.bind(py))
+        Accelerator::original_of(self.accelerator.bind(py), self.logger.bind(py))
     }
 }
 
 impl Accelerator {
     /// Returns the original `_log` as a method of `logger`.
-    fn original_of<'py>(&self, logger: &Bound<'py, PyAny>) -> PyResult<Bound<'py, PyAny>> {
+    fn original_of<'py>(
+        slf: &Bound<'py, Self>,
+        logger: &Bound<'py, PyAny>,
+    ) -> PyResult<Bound<'py, PyAny>> {
         let py = logger.py();
-        self.original.bind(py).call_method1(intern!(py, "__get__"), (logger,))
+        Replacement::original(slf.as_super()).call_method1(intern!(py, "__get__"), (logger,))
     }
 
     /// Returns `false`, and has no effect, if the call needs a `LogRecord`.
     #[inline]
     fn log_directly<'py>(
-        &self,
+        slf: &Bound<'py, Self>,
         logger: &Bound<'py, PyAny>,
         positional: &Bound<'py, PyTuple>,
         keywords: Option<&Bound<'py, PyDict>>,
     ) -> PyResult<bool> {
         let py = logger.py();
+        let accelerator = slf.get();
         let Ok((level, message, arguments)) = positional.extract() else { return Ok(false) };
         let Some(given) = Arguments::parse(&level, &message, &arguments, keywords) else {
             return Ok(false);
         };
 
         let Ok(mut logger) = Object::of(logger.clone()) else { return Ok(false) };
-        self.bypass.examine(&mut logger);
-        let Ok(readers) = self.readers(&logger, given.level) else { return Ok(false) };
+        accelerator.bypass.examine(&mut logger);
+        let Ok(readers) = accelerator.readers(&logger, given.level) else { return Ok(false) };
         let Ok(logger_name) = &logger.get(intern!(py, "name")) else { return Ok(false) };
 
         let needs_outer_frame = readers.needs_location && given.has_stacklevel;
         // `emit` hides named arguments.
-        if needs_outer_frame || readers.redacts && self.may_be_named(given.arguments) {
+        if needs_outer_frame || readers.redacts && accelerator.may_be_named(given.arguments) {
             return Ok(false);
         }
         let mut formats = readers.handlers.iter().filter_map(|(_, style)| style.format());
@@ -199,9 +193,9 @@ impl Accelerator {
             return Ok(false);
         }
 
-        let Some(moment) = self.bypass.now(py)? else { return Ok(false) };
+        let Some(moment) = accelerator.bypass.now(py)? else { return Ok(false) };
         let location = if readers.needs_location {
-            Some(Location::of(&self.bypass.caller(py, 1, None)?)?)
+            Some(Location::of(&accelerator.bypass.caller(py, 1, None)?)?)
         } else {
             None
         };
@@ -217,9 +211,9 @@ impl Accelerator {
 
         for (handler, style) in &readers.handlers {
             let output = Output::of(handler)?;
-            let sent = calls::send(&call, &output, style.format(), || self.format(&given));
+            let sent = calls::send(&call, &output, style.format(), || accelerator.format(&given));
             if !matches!(sent, Ok(None)) {
-                let record = || self.record_of(&logger.object, positional, keywords);
+                let record = || Self::record_of(slf, &logger.object, positional, keywords);
                 report(handler, sent, record)?;
             }
         }
@@ -269,7 +263,7 @@ impl Accelerator {
     /// Returns the record that the original method makes of a call.
     #[cold]
     fn record_of<'py>(
-        &self,
+        slf: &Bound<'py, Self>,
         logger: &Bound<'py, PyAny>,
         positional: &Bound<'py, PyTuple>,
         keywords: Option<&Bound<'py, PyDict>>,
@@ -277,7 +271,7 @@ impl Accelerator {
         let py = logger.py();
         let collector = statics::import(py, "logdrive._accelerate")?
             .call_method1(intern!(py, "RecordCollector"), (logger,))?;
-        self.original_of(&collector)?.call(positional, keywords)?;
+        Self::original_of(slf, &collector)?.call(positional, keywords)?;
         collector.getattr(intern!(py, "record"))
     }
 

@@ -21,6 +21,7 @@ use crate::obstacle::Obstacle;
 use crate::origin::{self, Location};
 use crate::originals::{Methods, Object};
 use crate::records::{self, INFO, Output, Reader};
+use crate::replacement::Replacement;
 use crate::statics::intern;
 use crate::style::Style;
 use crate::watch::Scrutiny;
@@ -32,9 +33,8 @@ const UNSAFE_LOGGER: &str = "django.template";
 const MESSAGE_NAMES: [&str; 3] = ["event", "message", "msg"];
 
 /// The descriptor that takes the place of a log method.
-#[pyclass(frozen, dict, module = "logdrive._native")]
+#[pyclass(extends = Replacement, frozen, module = "logdrive._native")]
 pub(crate) struct Hook {
-    original: Py<PyAny>,
     /// The method's level, or `None` if that is its first argument.
     level: Option<i64>,
     capture: Capture,
@@ -49,7 +49,6 @@ struct Capture {
     adapter_class: Py<PyType>,
     adapter_level_check: Methods,
     of_adapter: Methods,
-    method_class: Py<PyAny>,
     skipped: Py<PySet>,
     pending: Py<PyList>,
     note: Py<PyAny>,
@@ -91,67 +90,44 @@ impl From<PyErr> for Failure<'_> {
 #[pymethods]
 impl Hook {
     #[new]
-    fn new(original: Py<PyAny>, level: Option<i64>, capture: Capture) -> Self {
-        Self { original, level, capture }
-    }
-
-    fn __get__<'py>(
-        slf: Bound<'py, Self>,
-        target: Option<&Bound<'py, PyAny>>,
-        _class: Option<&Bound<'py, PyAny>>,
-    ) -> PyResult<Bound<'py, PyAny>> {
+    fn new(
+        original: Bound<'_, PyAny>,
+        level: Option<i64>,
+        capture: Capture,
+    ) -> PyResult<PyClassInitializer<Self>> {
         forced_unwind::park_instead();
-        let Some(target) = target else { return Ok(slf.into_any()) };
-        slf.get().capture.method_class.bind(slf.py()).call1((&slf, target))
+        Ok(Replacement::of(original)?.add_subclass(Self { level, capture }))
     }
 
     #[pyo3(signature = (*positional, **keywords))]
     fn __call__<'py>(
-        &self,
+        slf: &Bound<'py, Self>,
         positional: &Bound<'py, PyTuple>,
         keywords: Option<&Bound<'py, PyDict>>,
     ) -> PyResult<Bound<'py, PyAny>> {
         forced_unwind::park_instead();
-        let py = positional.py();
+        let py = slf.py();
+        let hook = slf.get();
         let mut arguments = Vec::from_iter(positional);
-        let count_before_message = if self.level.is_some() { 1 } else { 2 };
+        let count_before_message = if hook.level.is_some() { 1 } else { 2 };
         if arguments.len() == count_before_message {
             // structlog passes the message by name.
             arguments.extend(keywords.and_then(|it| it.get_item(intern!(py, "msg")).ok()?));
         }
 
-        let Some(call) = self.as_disabled(&arguments, keywords)? else {
-            return self.original.bind(py).call(positional, keywords);
+        let Some(call) = hook.as_disabled(&arguments, keywords)? else {
+            return Replacement::original(slf.as_super()).call(positional, keywords);
         };
 
-        let outcome = match self.capture.capture(&call) {
+        let outcome = match hook.capture.capture(&call) {
             Ok(()) | Err(Failure::Obstacle(Obstacle::Disabled)) => Ok(()),
-            Err(Failure::Obstacle(obstacle)) => self.capture.note(&call.logger, &obstacle),
+            Err(Failure::Obstacle(obstacle)) => hook.capture.note(&call.logger, &obstacle),
             Err(Failure::Raised(error)) => Err(error),
         };
         match outcome {
             Err(error) if !error.is_instance_of::<PyException>(py) => Err(error),
             Ok(()) | Err(_) => Ok(py.None().into_bound(py)),
         }
-    }
-
-    /// `inspect` and `unittest.mock` recognize a function by `isinstance`, which reads this.
-    #[getter(__class__)]
-    fn class<'py>(&self, py: Python<'py>) -> Bound<'py, PyType> {
-        forced_unwind::park_instead();
-        self.original.bind(py).get_type()
-    }
-
-    /// Gives it the attributes of a function, such as `__code__`.
-    fn __getattr__<'py>(&self, name: &Bound<'py, PyString>) -> PyResult<Bound<'py, PyAny>> {
-        forced_unwind::park_instead();
-        self.original.bind(name.py()).getattr(name)
-    }
-
-    /// Pickles it by name, like a function.
-    fn __reduce__<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyAny>> {
-        forced_unwind::park_instead();
-        self.original.bind(py).getattr(intern!(py, "__qualname__"))
     }
 }
 

@@ -32,7 +32,7 @@ import functools
 import sys
 from collections.abc import Callable, Mapping
 from logging import Logger, LoggerAdapter, LogRecord, root
-from types import FrameType, MethodType
+from types import FrameType
 
 from logdrive import _fields, _native, _obstacles, _originals
 from logdrive._formatting import OWN_LEVEL_FIELD
@@ -74,7 +74,6 @@ class Capture:
         self.adapter_class = LoggerAdapter
         self.adapter_level_check = _originals.methods(LoggerAdapter, "isEnabledFor")
         self.of_adapter = _originals.methods(LoggerAdapter, "process")
-        self.method_class = MethodType
         self.skipped = _skipped
         self.pending = _pending
         self.note = _note
