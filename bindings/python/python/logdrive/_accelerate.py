@@ -19,7 +19,7 @@ from __future__ import annotations
 import functools
 import logging
 
-from logdrive import _native, _observing, _originals, _roles, _temporary, _warnings
+from logdrive import _native, _observing, _originals, _patches, _roles, _temporary, _warnings
 from logdrive._types import DeliveryWarning
 
 _LEVELS = (logging.DEBUG, logging.INFO, logging.WARNING, logging.ERROR, logging.CRITICAL)
@@ -56,7 +56,7 @@ def accelerate() -> None:
     if original is not None and _originals.is_original(original):
         accelerator = _native.Accelerator(original, _originals.Bypass())
         if accelerator is not original:
-            setattr(logging.Logger, "_log", functools.update_wrapper(accelerator, original))
+            _patches.LOG.install(logging.Logger, "_log", functools.update_wrapper(accelerator, original))
     warn_if_useless()
 
 

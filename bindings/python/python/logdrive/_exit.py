@@ -16,7 +16,7 @@ import threading
 import time
 import weakref
 from collections.abc import Callable
-from types import ModuleType, TracebackType
+from types import ModuleType
 
 from logdrive import _native, _uncaught, _unsent, _uvicorn
 from logdrive._interpreter import IS_SUBINTERPRETER
@@ -33,7 +33,6 @@ _DAEMON_THREADS_SECONDS = 0.02
 # A `WeakSet` cannot be listed while another thread adds to it.
 _clients: set[weakref.ref[Client]] = set()
 _finalized_pid = 0
-_has_exception_hooks = False
 
 
 def watch(client: Client) -> None:
@@ -42,31 +41,7 @@ def watch(client: Client) -> None:
     _finalize_with_multiprocessing()
     hook_uvicorn()
     if client._recorder != "off":
-        _hook_exceptions()
-
-
-def _hook_exceptions() -> None:
-    """Ships the flight recorders at an uncaught exception, before the application's hooks run."""
-    global _has_exception_hooks
-    if _has_exception_hooks:
-        return
-    _has_exception_hooks = True
-    of_main, of_threads = sys.excepthook, threading.excepthook
-
-    def in_main(kind: type[BaseException], error: BaseException, trace: TracebackType | None) -> None:
-        _dump_if_failure(error)
-        of_main(kind, error, trace)
-
-    def in_thread(details: threading.ExceptHookArgs) -> None:
-        _dump_if_failure(details.exc_value)
-        of_threads(details)
-
-    sys.excepthook, threading.excepthook = in_main, in_thread
-
-
-def _dump_if_failure(error: BaseException | None) -> None:
-    if isinstance(error, Exception):
-        _native._dump_for_exception()
+        _uncaught.watch_for_recorder()
 
 
 def clients() -> list[Client]:
@@ -82,7 +57,7 @@ def hook_uvicorn() -> None:
 
 def _flush_all() -> None:
     # A child of multiprocessing calls no exception hook.
-    _dump_if_failure(sys.exc_info()[1])
+    _uncaught.dump_if_failure(sys.exc_info()[1])
     _unsent.check_at_exit()
     _native._flush_at_exit()
     for client in clients():

@@ -214,7 +214,7 @@ def _start(follower: Follower) -> None:
         return
 
     _has_process_hooks = True
-    _uncaught.install(_send_uncaught, _observing.withdraw_shortcut)
+    _uncaught.watch_for_follower(_send_uncaught, _observing.withdraw_shortcut)
 
     # A parent delivers what its children leave only if it has a client, even if it never logs.
     atexit.register(_open_for_pool)

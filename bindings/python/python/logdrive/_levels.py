@@ -26,6 +26,7 @@ from logdrive import (
     _loguru_levels,
     _native,
     _obstacles,
+    _patches,
     _recording,
     _requests,
     _structlog_levels,
@@ -125,7 +126,7 @@ def _defers_to_uwsgi_workers() -> bool:
             if uwsgi.worker_id() != 0:
                 start_thread()
 
-        uwsgi.post_fork_hook = in_worker
+        _patches.UWSGI.install(uwsgi, "post_fork_hook", in_worker)
     return True
 
 

@@ -34,7 +34,7 @@ from collections.abc import Callable, Mapping
 from logging import Logger, LoggerAdapter, LogRecord, root
 from types import FrameType
 
-from logdrive import _fields, _native, _obstacles, _originals
+from logdrive import _fields, _native, _obstacles, _originals, _patches
 from logdrive._formatting import OWN_LEVEL_FIELD
 from logdrive._wanted import OFF
 
@@ -56,8 +56,7 @@ _SKIPPED_LOGGERS_MAX = 4096
 # The own level of a record that only the flight recorder may keep.
 _DISABLED = OFF + 1
 
-# The original and the hook of each method that is replaced.
-_hooks: dict[tuple[type, str], tuple[Any, Any]] = {}
+_hooks = _patches.LEVEL_METHODS
 # The names of the loggers whose obstacle is known.
 _skipped: set[str] = set()
 # What the next disabled call runs first.
@@ -87,7 +86,7 @@ def apply(lowest: int) -> None:
         if lowest < OFF and (level is None or level >= lowest):
             _hook(owner, name, level)
         else:
-            _unhook(owner, name)
+            _hooks.remove(owner, name)
 
 
 def before_next_call(function: Callable[[], object]) -> None:
@@ -96,22 +95,14 @@ def before_next_call(function: Callable[[], object]) -> None:
 
 
 def _hook(owner: type, name: str, level: int | None) -> None:
-    original = vars(owner).get(name)
-    # The end of a patch may have put the original back.
-    if (owner, name) in _hooks and original is not _hooks[owner, name][0]:
+    if _hooks.is_installed(owner, name):
         return
+    original = vars(owner).get(name)
     if not _originals.is_original(original):
         _obstacles.note_unrecorded("root", f"`{owner.__name__}.{name}` is patched")
         return
     hook = _native.Hook(original, level, Capture())
-    _hooks[owner, name] = (original, functools.update_wrapper(hook, original))  # type: ignore[arg-type]
-    setattr(owner, name, hook)
-
-
-def _unhook(owner: type, name: str) -> None:
-    """Does nothing if the hook has been wrapped in turn."""
-    if (owner, name) in _hooks and vars(owner).get(name) is _hooks[owner, name][1]:
-        setattr(owner, name, _hooks.pop((owner, name))[0])
+    _hooks.install(owner, name, functools.update_wrapper(hook, original))  # type: ignore[arg-type]
 
 
 def _note(name: str, reason: str) -> None:

@@ -9,6 +9,7 @@ import sys
 from logging import DEBUG, NOTSET
 from types import FrameType, FunctionType
 
+from logdrive import _patches
 from logdrive._wanted import OFF, Wanted
 
 TYPE_CHECKING = False
@@ -19,8 +20,8 @@ _LEVELS = {"log": 0, "debug": 10, "info": 20, "msg": 20, "warning": 30, "warn": 
 
 # The application's level while its class is changed, and otherwise 0.
 own_level = 0
-# The changed class, its level for all loggers and for those that a rule names, and its own methods.
-_changed: tuple[type, tuple[int, int], dict[str, Any]] | None = None
+# The changed class, and its level for all loggers and for those that a rule names.
+_changed: tuple[type, tuple[int, int]] | None = None
 
 
 class _ByRule:
@@ -62,7 +63,7 @@ def apply(wanted: Wanted) -> str | None:
     of_named = min(of_all, max(wanted.lowest, DEBUG)) if is_ours else of_all
     if of_named >= own:
         _restore()
-    elif _changed is None or _changed[:2] != (wrapper, (of_all, of_named)):
+    elif _changed is None or _changed != (wrapper, (of_all, of_named)):
         _change(wrapper, own, of_all, of_named)
     if max(wanted.lowest, DEBUG) < of_named:
         return "structlog's filtering logger hides it; give a level without a name, or use structlog.stdlib.filter_by_level"
@@ -101,16 +102,13 @@ def _change(wrapper: type, own: int, of_all: int, of_named: int) -> None:
     _restore()
     usual, lowered = dict(vars(_class_of(of_all))), vars(_class_of(of_named))
     levels = {name: level for method, level in _LEVELS.items() for name in (method, f"a{method}") if name in usual}
-    _changed, own_level = (wrapper, (of_all, of_named), {name: vars(wrapper)[name] for name in levels}), own
+    _changed, own_level = (wrapper, (of_all, of_named)), own
     for name, level in levels.items():
         by_rule = _ByRule(usual[name], lowered[name], level or of_all - 1)
-        setattr(wrapper, name, by_rule if of_named < of_all and level < of_all else usual[name])
+        _patches.STRUCTLOG.install(wrapper, name, by_rule if of_named < of_all and level < of_all else usual[name])
 
 
 def _restore() -> None:
     global _changed, own_level
-    if _changed is not None:
-        wrapper, _, methods = _changed
-        for name, method in methods.items():
-            setattr(wrapper, name, method)
+    _patches.STRUCTLOG.remove_all()
     _changed, own_level = None, 0

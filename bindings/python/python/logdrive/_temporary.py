@@ -11,7 +11,7 @@ from __future__ import annotations
 import weakref
 from logging import NOTSET, Logger, root
 
-from logdrive import _native, _originals
+from logdrive import _native, _originals, _patches
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -147,11 +147,10 @@ def _name_of(logger: Logger) -> str:
 
 def _watch_new_loggers(is_on: bool) -> None:
     """Without this, a new logger would follow only at the next poll."""
-    attributes = vars(root.manager)
-    if is_on:
-        attributes.setdefault("getLogger", _get_logger)
-    elif attributes.get("getLogger") is _get_logger:
-        del attributes["getLogger"]
+    if not is_on:
+        _patches.GET_LOGGER.remove(root.manager, "getLogger")
+    elif "getLogger" not in vars(root.manager):
+        _patches.GET_LOGGER.install(root.manager, "getLogger", _get_logger)
 
 
 def _get_logger(name: str) -> Any:

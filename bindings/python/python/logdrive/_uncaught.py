@@ -1,4 +1,6 @@
-"""Passes uncaught exceptions to `follow`, once the program's own hooks have reported them."""
+"""Has the only exception hook. It ships the flight recorders before the program's own hooks run, and
+passes the exception to `follow` afterwards.
+"""
 
 from __future__ import annotations
 
@@ -9,7 +11,9 @@ import sys
 import threading
 import traceback
 from collections.abc import Callable
-from types import FunctionType, TracebackType
+from types import FunctionType
+
+from logdrive import _native, _patches
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -17,7 +21,7 @@ if TYPE_CHECKING:
 
 # These hooks print an exception as it is, or pass it on to the hook in one of these variables.
 _PLAIN_PACKAGES = ("apport_python_hook", "exceptiongroup", "logdrive", "rich", "sentry_sdk", "typer")
-_EARLIER_HOOKS = ("of_main", "of_threads", "old_excepthook", "_original_except_hook")
+_EARLIER_HOOKS = ("earlier_hook", "old_excepthook", "_original_except_hook")
 
 # The `id` of each exception that a hook is reporting, until a handler gets a record with it.
 _unlogged: set[int] = set()
@@ -25,65 +29,101 @@ _unlogged: set[int] = set()
 in_own_hook: dict[int, BaseException] = {}
 # The exception that is ending the main thread, once it has been logged.
 _logged_last: BaseException | None = None
-_has_multiprocessing_hook = False
+# Whether a client has a flight recorder.
+_has_recorder = False
+# What `watch_for_follower` was given.
+_send: Callable[[logging.LogRecord], None] | None = None
+_observe_all: Callable[[], None] | None = None
 
 
-def install(send: Callable[[logging.LogRecord], None], observe_all: Callable[[], None]) -> None:
+def watch_for_recorder() -> None:
+    """Ships the flight recorders at each uncaught exception."""
+    global _has_recorder
+    if not _has_recorder:
+        _has_recorder = True
+        _hook(sys)
+        _hook(threading)
+
+
+def watch_for_follower(send: Callable[[logging.LogRecord], None], observe_all: Callable[[], None]) -> None:
     """Has `send` get a record of each uncaught exception that the program does not log itself.
 
     After `observe_all`, each record must reach `note_record` for as long as `in_own_hook` has an entry.
     """
-    of_main, of_threads = sys.excepthook, threading.excepthook
-
-    def report(error: BaseException | None, hook: Callable[..., object], *arguments: object) -> None:
-        if error is None or error is _logged_last:
-            hook(*arguments)
-            return
-
-        shows_message = is_plain(hook)
-        _unlogged.add(id(error))
-        if not shows_message:
-            in_own_hook[threading.get_ident()] = error
-            observe_all()
-
-        try:
-            hook(*arguments)
-        finally:
-            in_own_hook.pop(threading.get_ident(), None)
-            if id(error) in _unlogged and _is_failure(error):
-                send(_record_of(error, shows_message))
-            note_logged(error)
-
-    def in_main(kind: type[BaseException], error: BaseException, trace: TracebackType | None) -> None:
-        report(error, of_main, kind, error, trace)
-
-    def in_thread(details: threading.ExceptHookArgs) -> None:
-        report(details.exc_value, of_threads, details)
-
-    def at_exit() -> None:
-        # A later hook, such as that of Typer or Rich, need not call ours.
-        error = _unlogged_last()
-        if error is not None and _is_failure(error):
-            send(_record_of(error, is_plain(sys.excepthook)))
-
-    sys.excepthook, threading.excepthook = in_main, in_thread
-    atexit.register(at_exit)
+    global _send, _observe_all
+    _send, _observe_all = send, observe_all
+    _hook(sys)
+    _hook(threading)
+    atexit.register(_send_last)
 
     # A spawned child starts to follow before it imports the module.
     if "--multiprocessing-fork" in sys.orig_argv:
         __import__("multiprocessing.process")
-    _hook_multiprocessing(send)
+    _hook_multiprocessing()
     if hasattr(os, "register_at_fork"):
-        os.register_at_fork(before=lambda: _hook_multiprocessing(send))
+        os.register_at_fork(before=_hook_multiprocessing)
 
 
-def _hook_multiprocessing(send: Callable[[logging.LogRecord], None]) -> None:
-    """A `Process` prints the exception of its `run` without any hook, in recent Pythons before its finalizers run."""
-    global _has_multiprocessing_hook
-    base: Any = getattr(sys.modules.get("multiprocessing.process"), "BaseProcess", None)
-    if base is None or _has_multiprocessing_hook:
+def dump_if_failure(error: BaseException | None) -> None:
+    """Ships the flight recorders, unless this is a request to exit."""
+    if isinstance(error, Exception):
+        _native._dump_for_exception()
+
+
+def _hook(module: Any) -> None:
+    """Wraps the `excepthook` of `sys` or `threading`, unless ours is called first already."""
+    earlier_hook = module.excepthook
+    if getattr(earlier_hook, "__globals__", None) is globals():
         return
-    _has_multiprocessing_hook = True
+
+    def hook(*arguments: Any) -> None:
+        error = arguments[1] if module is sys else arguments[0].exc_value
+        if _has_recorder:
+            dump_if_failure(error)
+        _report(error, earlier_hook, arguments)
+
+    _patches.EXCEPTIONS.install(module, "excepthook", hook)
+
+
+def _report(error: BaseException | None, hook: Callable[..., object], arguments: tuple[object, ...]) -> None:
+    """Calls the program's hook, and sends the exception unless that has logged it."""
+    if _observe_all is None or error is None or error is _logged_last:
+        hook(*arguments)
+        return
+
+    shows_message = is_plain(hook)
+    _unlogged.add(id(error))
+    if not shows_message:
+        in_own_hook[threading.get_ident()] = error
+        _observe_all()
+
+    try:
+        hook(*arguments)
+    finally:
+        in_own_hook.pop(threading.get_ident(), None)
+        if id(error) in _unlogged:
+            _send_if_failure(error, shows_message)
+        note_logged(error)
+
+
+def _send_last() -> None:
+    """A later hook, such as that of Typer or Rich, need not call ours."""
+    error = _unlogged_last()
+    if error is not None:
+        _send_if_failure(error, is_plain(sys.excepthook))
+
+
+def _send_if_failure(error: BaseException, shows_message: bool) -> None:
+    # Python does not print the `SystemExit` of a thread, and Ctrl-C is a requested stop.
+    if _send is not None and not isinstance(error, (SystemExit, KeyboardInterrupt)):
+        _send(_record_of(error, shows_message))
+
+
+def _hook_multiprocessing() -> None:
+    """A `Process` prints the exception of its `run` without any hook, in recent Pythons before its finalizers run."""
+    base: Any = getattr(sys.modules.get("multiprocessing.process"), "BaseProcess", None)
+    if base is None or _patches.BOOTSTRAP:
+        return
     original = base._bootstrap
 
     def bootstrap(process: Any, *arguments: Any, **keywords: Any) -> Any:
@@ -97,14 +137,13 @@ def _hook_multiprocessing(send: Callable[[logging.LogRecord], None]) -> None:
             except BaseException as error:
                 # The printed traceback has no frame of ours.
                 error.__traceback__ = error.__traceback__ and error.__traceback__.tb_next
-                if _is_failure(error):
-                    send(_record_of(error, shows_message=True))
+                _send_if_failure(error, shows_message=True)
                 raise
 
         process.run = run
         return original(process, *arguments, **keywords)
 
-    base._bootstrap = bootstrap
+    _patches.BOOTSTRAP.install(base, "_bootstrap", bootstrap)
 
 
 def is_plain(hook: object) -> bool:
@@ -134,11 +173,6 @@ def note_logged(error: BaseException | None) -> None:
     _unlogged.discard(id(error))
     if error is getattr(sys, "last_value", None):
         _logged_last = error
-
-
-def _is_failure(error: BaseException) -> bool:
-    """Python does not print the `SystemExit` of a thread, and Ctrl-C is a requested stop."""
-    return not isinstance(error, (SystemExit, KeyboardInterrupt))
 
 
 def _unlogged_last() -> BaseException | None:

@@ -10,6 +10,8 @@ from __future__ import annotations
 import sys
 from collections.abc import Callable
 
+from logdrive import _patches
+
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from typing import Any
@@ -39,4 +41,4 @@ def before_exit(flush: Callable[[], None]) -> None:
     server = sys.modules.get("uvicorn.server")
     signal = getattr(server, "signal", None)
     if signal is not None and signal is sys.modules.get("signal"):
-        setattr(server, "signal", _Signal(signal, flush))
+        _patches.UVICORN.install(server, "signal", _Signal(signal, flush))

@@ -1,0 +1,106 @@
+"""Installs and removes everything that logdrive replaces in other modules.
+
+Importing logdrive installs none. Each patch has a trigger, and stays unless its end is listed:
+
+=============  ========================================  ===========================================
+Patch          Replaces                                  Trigger
+=============  ========================================  ===========================================
+HANDLE         `logging.Handler.handle`                  `follow`, until `stop`
+FORMAT         `format` of a single handler              `follow`, while that handler has a record
+                                                         whose line is needed
+LOG            `logging.Logger._log`                     `accelerate`, and so `basicConfig`
+LEVEL_METHODS  `Logger.debug` and the like, and          A flight recorder or a temporary level for
+               `LoggerAdapter.log`                       a file, while it lasts
+GET_LOGGER     `getLogger` of the loggers' manager       A temporary level, while it lasts
+FACTORY        The record factory of `logging`           A typed format if OpenTelemetry is
+                                                         installed, or middleware before a queue
+EXCEPTIONS     `threading.excepthook`                    `follow`, or a flight recorder
+               `sys.excepthook`                          A flight recorder
+BOOTSTRAP      `BaseProcess._bootstrap` of               `follow`
+               `multiprocessing`
+UVICORN        The name `signal` in `uvicorn.server`     A client
+UWSGI          `uwsgi.post_fork_hook`                    A handler in the master of uWSGI
+STRUCTLOG      The methods of structlog's filtering      A flight recorder or a temporary level,
+               logger                                    while it lasts
+=============  ========================================  ===========================================
+
+The callbacks of `atexit` and `os.register_at_fork` replace nothing, and are not listed.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Callable
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from typing import Any
+
+# Stands for an attribute that its owner inherits or lacks.
+_ABSENT = object()
+
+
+class Patch:
+    """The replacements of attributes that serve one purpose."""
+
+    def __init__(self) -> None:
+        # By the owner's `id` and the attribute's name: the owner, the original and the replacement.
+        self._replaced: dict[tuple[int, str], tuple[object, object, object]] = {}
+
+    def __bool__(self) -> bool:
+        """Returns whether it has replaced anything."""
+        return bool(self._replaced)
+
+    def install(self, owner: object, name: str, replacement: object) -> None:
+        """Replaces an attribute. `remove` restores the value that it has now."""
+        self._replaced[id(owner), name] = (owner, vars(owner).get(name, _ABSENT), replacement)
+        setattr(owner, name, replacement)
+
+    def is_installed(self, owner: object, name: str) -> bool:
+        """Returns True also if the replacement has been wrapped, but not if the original is back."""
+        entry = self._replaced.get((id(owner), name))
+        return entry is not None and vars(owner).get(name, _ABSENT) is not entry[1]
+
+    def remove(self, owner: object, name: str) -> None:
+        """Restores an attribute. A replacement that has been wrapped in turn stays."""
+        entry = self._replaced.get((id(owner), name))
+        if entry is None or vars(owner).get(name) is not entry[2]:
+            return
+
+        self._replaced.pop((id(owner), name), None)
+        if entry[1] is _ABSENT:
+            delattr(owner, name)
+        else:
+            setattr(owner, name, entry[1])
+
+    def remove_all(self) -> None:
+        """Calls `remove` for each attribute."""
+        for (_, name), (owner, _, _) in list(self._replaced.items()):
+            self.remove(owner, name)
+
+
+class InstancePatch:
+    """Replaces an attribute of any number of objects. It keeps none of them alive."""
+
+    def __init__(self, name: str) -> None:
+        self._name = name
+
+    def set(self, owner: object, value: object | None) -> None:
+        """With None, the object has its class's attribute again."""
+        if value is None:
+            vars(owner).pop(self._name, None)
+        else:
+            vars(owner)[self._name] = value
+
+
+HANDLE = Patch()
+FORMAT = InstancePatch("format")
+LOG = Patch()
+LEVEL_METHODS = Patch()
+GET_LOGGER = Patch()
+FACTORY: Callable[[Any], None] = logging.setLogRecordFactory
+EXCEPTIONS = Patch()
+BOOTSTRAP = Patch()
+UVICORN = Patch()
+UWSGI = Patch()
+STRUCTLOG = Patch()
