@@ -95,17 +95,17 @@ def test_the_table_of_sent_records_is_bounded(follower, log):
     console(log)
     for _ in range(1000):
         log.info("order")
-    assert len(texts(follower)) == 1000 and len(logdrive._sent.records) < 600
+    assert len(texts(follower)) == 1000 and len(logdrive._records.table) < 600
 
 
-def test_it_is_bounded_beside_the_table_of_contexts(follower, monkeypatch):
+def test_it_is_bounded_if_the_records_have_a_context_too(follower, monkeypatch):
     monkeypatch.setitem(logdrive._creation._readers, "request", lambda: "4711")
     handler = console()
     for _ in range(2000):
         record = logging.makeLogRecord({"name": "shop", "levelno": logging.INFO})
         logdrive._creation._store(record.relativeCreated)
         handler.handle(record)
-    assert len(logdrive._sent.records) < 600 and len(logdrive._creation._contexts) < 600
+    assert len(logdrive._records.table) < 600
 
 
 def mask_by_filter(handler):
@@ -226,9 +226,7 @@ def test_a_queue_doubles_nothing(follower, log, is_queue_first):
 
 
 @pytest.mark.parametrize("kind", [queue.Queue, multiprocessing.Queue])
-def test_the_formatter_of_a_queue_hides_extras(follower, log, kind, monkeypatch):
-    # Other tests expect the shortcut.
-    monkeypatch.setattr(logdrive._queued, "times", {})
+def test_the_formatter_of_a_queue_hides_extras(follower, log, kind):
     handler = console()
     handler.handle(logging.makeLogRecord({"name": "shop", "levelno": logging.INFO, "msg": "first"}))
     log.addHandler(queued := logging.handlers.QueueHandler(kind()))

@@ -363,7 +363,7 @@ def test_our_thread_calls_nothing_that_a_test_patches(programs: Programs, moment
 def test_a_record_in_a_span_has_no_attribute_of_ours(make: Callable[..., App]) -> None:
     from opentelemetry import trace
 
-    from logdrive import _creation
+    from logdrive import _creation, _records
 
     app, records = make("&format=ecs"), []
     app.log.addFilter(records.append)
@@ -374,4 +374,4 @@ def test_a_record_in_a_span_has_no_attribute_of_ours(make: Callable[..., App]) -
         for _ in range(2000):
             app.log.info("forgotten")
     assert vars(records[0]).keys() == vars(records[1]).keys()
-    assert _creation.recall("span", vars(records[1])) and len(_creation._contexts) < 600
+    assert _creation.recall("span", vars(records[1])) and len(_records.table) < 600

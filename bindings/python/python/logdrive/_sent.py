@@ -1,6 +1,7 @@
 """Remembers the records that `follow` has sent, so that a second handler does not double them.
 
-As in `_creation`, a record stays as it is, and is recognized by the `float` in `relativeCreated`.
+It also remembers those whose message is the line of a `QueueHandler`'s formatter, which may mask
+their extras.
 """
 
 from __future__ import annotations
@@ -8,46 +9,45 @@ from __future__ import annotations
 import logging
 from collections.abc import Callable
 
-from logdrive import _creation
+from logdrive import _records
 
-# By the `id` of a record's key: that key, the `id` of the first handler, and the message.
-records: dict[int, tuple[object, int, object]] = {}
-_creation.tables.append(records)
-_clean_at = 0
 # Stands for any `logdrive.Handler` with the address of the follower.
 _OF_HANDLER = object()
 
 
 def claim(handler: object, record: logging.LogRecord) -> bool:
     """Notes that a handler has written a record. Returns False if it has been sent before."""
-    global _clean_at
-    time = record.relativeCreated
-    # A test may give all records the same constant.
-    key = time if type(time) is float and time else record
-    entry = (key, id(handler), getattr(record, "message", None))
-    first = records.setdefault(id(key), entry)
-    if first is not entry:
-        # A program may reuse a record for further messages.
-        return first[1] == entry[1] and first[2] != entry[2]
-
-    if len(records) >= _clean_at:
-        _clean_at = _creation.remove_dead(records)
-    return True
+    writer = (id(handler), getattr(record, "message", None))
+    first = _records.notes_of(_key_of(record)).setdefault("writer", writer)
+    # A program may reuse a record for further messages.
+    return first is writer or (first[0] == writer[0] and first[1] != writer[1])
 
 
 def leave(record: logging.LogRecord) -> bool:
     """Leaves a record to a `logdrive.Handler`. Returns False if `follow` has sent it."""
-    return claim(_OF_HANDLER, record) or _writer_of(record) == id(_OF_HANDLER)
+    return claim(_OF_HANDLER, record) or _records.find(_key_of(record), "writer")[0] == id(_OF_HANDLER)
 
 
 def has(record: logging.LogRecord) -> bool:
     """Returns whether a record has been sent."""
-    return _writer_of(record) is not None
+    return _records.find(_key_of(record), "writer") is not None
 
 
-def _writer_of(record: logging.LogRecord) -> int | None:
-    entry = records.get(id(record.relativeCreated)) or records.get(id(record))
-    return entry and entry[1]
+def note_masked(time: float) -> float:
+    """Notes that a formatter may have masked the record with this `relativeCreated`, and returns that."""
+    _records.notes_of(time)["is_masked"] = True
+    return time
+
+
+def is_masked(record: logging.LogRecord) -> bool:
+    """Returns whether `note_masked` was called for a record."""
+    return _records.find(record.relativeCreated, "is_masked") is not None
+
+
+def _key_of(record: logging.LogRecord) -> object:
+    time = record.relativeCreated
+    # A test may give all records the same constant.
+    return time if type(time) is float and time else record
 
 
 class MarkedTime(float):
@@ -55,6 +55,13 @@ class MarkedTime(float):
 
     def __reduce__(self) -> tuple[Callable[[float], float], tuple[float]]:
         return _unpickle, (float(self),)
+
+
+class MaskedTime(float):
+    """A `relativeCreated` that tells the process which unpickles it that a formatter may have masked its record."""
+
+    def __reduce__(self) -> tuple[Callable[[float], float], tuple[float]]:
+        return note_masked, (float(self),)
 
 
 def _unpickle(time: float) -> float:
