@@ -74,8 +74,9 @@ impl Monitor {
     /// Returns the warnings that are due.
     pub(crate) fn check(&mut self, health: &Health, now: Moment, check: Check) -> Vec<Warning> {
         let mut warnings = match check {
-            Check::Periodic => self.check_delivery(health, now),
-            Check::Final { .. } => Vec::new(),
+            // An heir warns of the outage itself.
+            Check::Periodic if !health.has_heir => self.check_delivery(health, now),
+            Check::Periodic | Check::Final { .. } => Vec::new(),
         };
         let mut warn = |kind, count, message| warnings.push(Warning { kind, count, message });
 

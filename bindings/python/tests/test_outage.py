@@ -146,3 +146,15 @@ def test_an_exit_that_gives_up_on_a_server_without_errors_names_the_deadline(pro
         source = "import logdrive, sys\nc = logdrive.Client(sys.argv[1])\nc.info('late')"
         _, errors = programs.start(source, url, stderr=subprocess.PIPE).communicate(timeout=PATIENCE_SECONDS)
     assert "to wait longer, raise close.deadline" in errors
+
+
+def test_a_child_that_leaves_its_records_to_its_parent_prints_nothing(programs, down):
+    source = """
+        import logdrive, subprocess, sys
+        client = logdrive.Client(sys.argv[1], name="shop")
+        client.info("step")
+        if len(sys.argv) == 2:
+            print(repr(subprocess.check_output([sys.executable, *sys.argv, "child"], stderr=subprocess.STDOUT, text=True)))
+    """
+    output, errors = programs.start(source, down, stderr=subprocess.PIPE).communicate(timeout=PATIENCE_SECONDS)
+    assert output == "''\n" and "left " in errors

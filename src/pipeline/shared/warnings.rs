@@ -55,12 +55,14 @@ struct State {
 impl State {
     /// Replaces the pending warnings of an outage that is over with one that says so. A binding
     /// that polls in its log calls may take them hours later.
+    ///
+    /// If the records have been left to an heir, the warnings are only removed.
     fn retract_ended_outages(&mut self, of: &DestinationContext, health: &Health) {
         let Self { pending, outages, .. } = self;
         outages.retain(|(_, warning)| pending.contains(warning));
 
         let is_delayed = health.problems.iter().any(|problem| problem.delay.is_some());
-        if is_delayed && health.stats.sender.stored > 0 {
+        if is_delayed && health.stats.sender.stored > 0 && !health.has_heir {
             return;
         }
 
@@ -68,7 +70,7 @@ impl State {
         for (_, ended) in outages.extract_if(.., |(index, _)| *index == of.destination) {
             pending.retain(|warning| *warning != ended);
         }
-        if pending.len() < count {
+        if pending.len() < count && !health.has_heir {
             let message = of.settings.labelled("an outage has delayed delivery, and is over");
             let notice = Warning { kind: WarningKind::Resumed, count: 0, message };
             pending.retain(|earlier| *earlier != notice);
