@@ -14,11 +14,13 @@ from logdrive import (
     _events,
     _exit,
     _formatting,
+    _imports,
     _masking,
     _observing,
     _originals,
     _uncaught,
     _warnings,
+    _workers,
 )
 from logdrive._client import Client, address_of
 from logdrive._errors import ConfigurationError
@@ -35,6 +37,8 @@ _VARIABLE = "PYTHON_LOGDRIVE_URL"
 _COLOURS = r"\x1b\[[0-9;:]*m"
 
 _has_process_hooks = False
+# The follower that the variable has started.
+_of_variable: Follower | None = None
 
 
 def follow(url: str | None = None, **options: Any) -> Follower:
@@ -46,6 +50,9 @@ def follow(url: str | None = None, **options: Any) -> Follower:
 
     Without arguments, it returns the current follower, or else reads `LOGDRIVE_URL`. A second call
     with other arguments replaces the first, and warns if it names another destination.
+
+    The workers of `multiprocessing` follow too, with any start method. One that is not forked begins
+    after it has imported the main module, and lacks an `on_warning` that cannot be pickled.
 
     The first handler that accepts a record decides what is sent, after its filters. With a plain
     `logging.Formatter`, that is the message with its extras and exception. Any other formatter, or
@@ -84,9 +91,11 @@ def follow(url: str | None = None, **options: Any) -> Follower:
 
 def start_from_variable() -> None:
     """Runs at the start of the interpreter. The client opens later, when the program is known."""
+    global _of_variable
     url = _environment.variable(_VARIABLE)
     if url and _observing.follower is None:
-        _start(Follower(url, {}))
+        _of_variable = Follower(url, {})
+        _start(_of_variable)
 
 
 class Follower:
@@ -135,12 +144,13 @@ class Follower:
         return is_in_url or keyword in self._options or bool(_environment.variable(f"LOGDRIVE_{keyword.upper()}"))
 
     def _try_open(self) -> _Output | None:
-        """Ends the following if the variable's client cannot open, so that the program runs on."""
+        """Ends the following if a client that opens late cannot, so that the program runs on."""
         try:
             return self._open()
         except Exception as error:
             _observing.stop()
-            _warnings.write_to_real_stderr(f"logdrive: no records are sent to {_VARIABLE}: {error}")
+            destination = _VARIABLE if self is _of_variable else self._address
+            _warnings.write_to_real_stderr(f"logdrive: no records are sent to {destination}: {error}")
             return None
 
     def _close_unless_stalled(self) -> None:
@@ -215,11 +225,34 @@ def _start(follower: Follower) -> None:
 
     _has_process_hooks = True
     _uncaught.watch_for_follower(_send_uncaught, _observing.withdraw_shortcut)
+    _imports.when_imported("multiprocessing.process", _cover_workers)
 
     # A parent delivers what its children leave only if it has a client, even if it never logs.
     atexit.register(_open_for_pool)
     if hasattr(os, "register_at_fork"):
         os.register_at_fork(before=_current_output)
+
+
+def _cover_workers(module: Any) -> None:
+    _uncaught.watch_workers(module.BaseProcess)
+    _workers.pass_on(module, _arguments_for_worker, _start_in_worker)
+
+
+def _arguments_for_worker() -> _workers.Arguments | None:
+    """A worker reads the variable itself."""
+    current = _observing.follower
+    return None if current is None or current is _of_variable else (current._url, current._options)
+
+
+def _start_in_worker(url: str, options: dict[str, Any]) -> None:
+    """Follows as the parent does, unless the worker has called `follow` while it imported the main module."""
+    current = _observing.follower
+    if current is not None and current is not _of_variable:
+        return
+
+    _start(Follower(url, options))
+    if current is not None:
+        current._close_unless_stalled()
 
 
 def _open_for_pool() -> None:

@@ -18,6 +18,9 @@ EXCEPTIONS     `threading.excepthook`                    `follow`, or a flight r
                `sys.excepthook`                          A flight recorder
 BOOTSTRAP      `BaseProcess._bootstrap` of               `follow`
                `multiprocessing`
+add_to_config  An entry in `_config` of its processes    `follow`
+add_finder     The first entry of `sys.meta_path`        `follow`, to notice the import of a module
+                                                         that it patches
 UVICORN        The name `signal` in `uvicorn.server`     A client
 UWSGI          `uwsgi.post_fork_hook`                    A handler in the master of uWSGI
 STRUCTLOG      The methods of structlog's filtering      A flight recorder or a temporary level,
@@ -30,6 +33,7 @@ The callbacks of `atexit` and `os.register_at_fork` replace nothing, and are not
 from __future__ import annotations
 
 import logging
+import sys
 from collections.abc import Callable
 
 TYPE_CHECKING = False
@@ -48,7 +52,7 @@ class Patch:
         self._replaced: dict[tuple[int, str], tuple[object, object, object]] = {}
 
     def __bool__(self) -> bool:
-        """Returns whether it has replaced anything."""
+        """Returns whether anything is replaced."""
         return bool(self._replaced)
 
     def install(self, owner: object, name: str, replacement: object) -> None:
@@ -91,6 +95,17 @@ class InstancePatch:
             vars(owner).pop(self._name, None)
         else:
             vars(owner)[self._name] = value
+
+
+def add_to_config(process: Any, entry: object) -> None:
+    """Gives a process of `multiprocessing` an entry that its workers inherit."""
+    process._config["logdrive"] = entry
+
+
+def add_finder(finder: Any) -> None:
+    """Has each import ask this finder first."""
+    if finder not in sys.meta_path:
+        sys.meta_path.insert(0, finder)
 
 
 HANDLE = Patch()

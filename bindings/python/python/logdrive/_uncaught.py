@@ -6,7 +6,6 @@ from __future__ import annotations
 
 import atexit
 import logging
-import os
 import sys
 import threading
 import traceback
@@ -55,13 +54,6 @@ def watch_for_follower(send: Callable[[logging.LogRecord], None], observe_all: C
     _hook(sys)
     _hook(threading)
     atexit.register(_send_last)
-
-    # A spawned child starts to follow before it imports the module.
-    if "--multiprocessing-fork" in sys.orig_argv:
-        __import__("multiprocessing.process")
-    _hook_multiprocessing()
-    if hasattr(os, "register_at_fork"):
-        os.register_at_fork(before=_hook_multiprocessing)
 
 
 def dump_if_failure(error: BaseException | None) -> None:
@@ -119,11 +111,8 @@ def _send_if_failure(error: BaseException, shows_message: bool) -> None:
         _send(_record_of(error, shows_message))
 
 
-def _hook_multiprocessing() -> None:
-    """A `Process` prints the exception of its `run` without any hook, in recent Pythons before its finalizers run."""
-    base: Any = getattr(sys.modules.get("multiprocessing.process"), "BaseProcess", None)
-    if base is None or _patches.BOOTSTRAP:
-        return
+def watch_workers(base: Any) -> None:
+    """Patches `BaseProcess`, which prints the exception of its `run` without any hook, in recent Pythons before its finalizers run."""
     original = base._bootstrap
 
     def bootstrap(process: Any, *arguments: Any, **keywords: Any) -> Any:

@@ -1,0 +1,63 @@
+"""Passes the arguments of `follow` to the workers that `spawn` or `forkserver` starts.
+
+Each `Process` copies the private `_config` of its parent, and is pickled with it through a pipe. So
+the URL, which may hold credentials, is neither in a worker's arguments nor in its environment.
+"""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Callable
+
+from logdrive import _patches
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from typing import Any
+
+    # A URL and its options.
+    Arguments = tuple[str, dict[str, Any]]
+
+
+class _Entry:
+    """Calls `start` in the worker that unpickles it, with what `current` has returned in the parent."""
+
+    def __init__(self, current: Callable[[], Arguments | None], start: Callable[[str, dict[str, Any]], None]) -> None:
+        self.current = current
+        self.start = start
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        url, options = self.current() or (None, {})
+        # The parent has emptied the file for `mode="w"`.
+        inherited = {name: value for name, value in options.items() if name != "mode"}
+
+        import pickle
+
+        return _arrive, (self.current, self.start, url, _converted(pickle.dumps, inherited))
+
+
+def pass_on(module: Any, current: Callable[[], Arguments | None], start: Callable[[str, dict[str, Any]], None]) -> None:
+    """Has the workers that start from now on call `start`. `module` is `multiprocessing.process`."""
+    entry = _Entry(current, start)
+    # `_dangling` has the `Process` objects that have made their copy already.
+    for process in [module.current_process(), *module._dangling]:
+        _patches.add_to_config(process, entry)
+
+
+def _arrive(
+    current: Callable[[], Arguments | None], start: Callable[[str, dict[str, Any]], None], url: str | None, options: dict[str, bytes]
+) -> _Entry:
+    import pickle
+
+    if url is not None:
+        start(url, _converted(pickle.loads, options))
+    return _Entry(current, start)
+
+
+def _converted(convert: Callable[[Any], Any], options: dict[str, Any]) -> dict[str, Any]:
+    """Leaves out a value that cannot travel, such as a lambda for `on_warning`, because the worker must start."""
+    converted = {}
+    for name, value in options.items():
+        with contextlib.suppress(Exception):
+            converted[name] = convert(value)
+    return converted

@@ -1,0 +1,99 @@
+"""`logdrive.follow` covers the workers of multiprocessing, whatever starts them."""
+
+import pytest
+from test_follow import run
+
+METHODS = pytest.mark.parametrize("method", ["fork", "spawn", "forkserver"])
+# Python warns of a fork beside logdrive's threads.
+QUIET = {"PYTHONWARNINGS": "ignore::DeprecationWarning"}
+
+
+@METHODS
+@pytest.mark.parametrize("pool", ["ProcessPoolExecutor(2, context)", "context.Pool(2)"])
+def test_a_call_under_the_main_guard_covers_a_pool(programs, receiver, method, pool):
+    source = f"""
+        import logging, os, sys, logdrive
+        def work(number):
+            logging.warning("order %d", number, extra={{"card": "4111", "arguments": open("/proc/self/cmdline").read()}})
+            assert "receivers://" not in open("/proc/self/environ").read().replace("URL=" + os.environ["URL"], "")
+        if __name__ == "__main__":
+            logdrive.follow(os.environ["URL"], redact="card", on_warning=lambda warning: None)
+            import multiprocessing
+            from concurrent.futures import ProcessPoolExecutor
+            context = multiprocessing.get_context(sys.argv[1])
+            with {pool} as pool:
+                list(pool.map(work, range(20)))
+    """
+    ended = run(programs, source, method, URL=receiver.url(), **QUIET)
+    assert (ended.returncode, len(ended.stderr.splitlines())) == (0, 20), ended.stderr
+
+    records = receiver.records()
+    assert sorted(it["value"] for it in records) == sorted(f"order {it}" for it in range(20))
+    assert {it["attributes"]["card"] for it in records} == {"[REDACTED]"}
+    assert not any(receiver.address in it["attributes"]["arguments"] for it in records)
+
+
+@METHODS
+def test_it_covers_a_crash_and_a_grandchild_until_the_stop(programs, receiver, method):
+    source = """
+        import logging, multiprocessing, sys
+        context = multiprocessing.get_context(sys.argv[1])
+        def wait_for(process):
+            process.start()
+            process.join()
+        def child():
+            wait_for(context.Process(target=logging.warning, args=["grandchild"]))
+            raise KeyError("sku")
+        if __name__ == "__main__":
+            older = context.Process(target=child)
+            import logdrive
+            follower = logdrive.follow(sys.argv[2])
+            wait_for(older)
+            follower.stop()
+            wait_for(context.Process(target=logging.warning, args=["after the stop"]))
+    """
+    run(programs, source, method, receiver.url(name="shop"))
+    assert sorted(receiver.messages()) == ["grandchild", "uncaught exception"]
+    receiver.verified()
+
+
+@METHODS
+def test_a_call_replaces_the_variable_in_workers_too(programs, receiver, method):
+    source = """
+        import logging, multiprocessing, sys, logdrive
+        if __name__ == "__main__":
+            logdrive.follow(sys.argv[2], attributes="by:call")
+            child = multiprocessing.get_context(sys.argv[1]).Process(target=logging.warning, args=["order"])
+            child.start()
+            child.join()
+    """
+    run(programs, source, method, receiver.url(), PYTHON_LOGDRIVE_URL=receiver.url())
+    assert [it["attributes"].get("by") for it in receiver.records()] == ["call"]
+
+
+def test_a_spawned_worker_keeps_its_own_call(programs, receiver):
+    source = """
+        import logging, multiprocessing, sys, logdrive
+        logdrive.follow(sys.argv[1], attributes=f"module:{__name__}")
+        if __name__ == "__main__":
+            child = multiprocessing.get_context("spawn").Process(target=logging.warning, args=["order"])
+            child.start()
+            child.join()
+    """
+    run(programs, source, receiver.url())
+    assert [it["attributes"]["module"] for it in receiver.records()] == ["__mp_main__"]
+
+
+def test_a_spawned_worker_does_not_empty_the_file(programs, tmp_path):
+    source = """
+        import logging, multiprocessing, sys, logdrive
+        if __name__ == "__main__":
+            follower = logdrive.follow(sys.argv[1], mode="w")
+            logging.warning("parent")
+            follower.flush()
+            child = multiprocessing.get_context("spawn").Process(target=logging.warning, args=["child"])
+            child.start()
+            child.join()
+    """
+    run(programs, source, tmp_path / "app.log")
+    assert (tmp_path / "app.log").read_text().split() == ["parent", "child"]
