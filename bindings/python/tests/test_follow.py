@@ -14,7 +14,7 @@ import sys
 import threading
 
 import pytest
-from conftest import PATIENCE_SECONDS
+from conftest import PATIENCE_SECONDS, wait_until
 
 import logdrive
 
@@ -505,3 +505,67 @@ def test_ctrl_c_ends_the_run_after_the_finalizers(programs, receiver):
     assert run(programs, source, receiver.url(name="shop")).returncode == -signal.SIGINT
     assert receiver.messages() == ["first", "closed"]
     receiver.verified()
+
+
+def test_the_hook_of_sys_stays_and_an_embedded_console_shows_its_errors(programs, receiver):
+    source = """
+        import code, logging, sys
+        class Remote(code.InteractiveConsole):
+            def write(self, text):
+                print(text.splitlines()[-1].partition(":")[0])
+        logging.warning("started")
+        for line in sys.argv[1:]:
+            Remote(globals(), "remote").push(line)
+        print(sys.excepthook is sys.__excepthook__)
+    """
+    for line, error in [("prnt(1)", "NameError"), ("1 +* 2", "SyntaxError")]:
+        ended = run(programs, source, line, PYTHON_LOGDRIVE_URL=receiver.url())
+        assert ended.stdout.split()[-2:] == [error, "True"]
+    assert receiver.messages() == ["started", "started"]
+
+
+@pytest.mark.parametrize("typo", ["prnt(1)", "1 +* 2"])
+@pytest.mark.parametrize("options", [{}, {"recorder": "debug"}])
+@pytest.mark.parametrize("arguments", [["-i"], ["-c", "import code; code.interact(local=globals())"]])
+def test_a_typo_at_a_prompt_is_no_crash(receiver, arguments, options, typo):
+    variables = os.environ | {"PYTHON_LOGDRIVE_URL": receiver.url(**options)}
+    typed = f"import logging; logging.warning('typed')\n{typo}\n"
+    ended = subprocess.run([sys.executable, *arguments], input=typed, env=variables, capture_output=True, text=True, timeout=PATIENCE_SECONDS)
+    assert "Error" in ended.stderr and receiver.messages() == ["typed"]
+
+
+@pytest.mark.parametrize(("source", "error"), [("1 +* 2", "SyntaxError"), ("import sys; sys.ps1 = '>>> '; prnt(1)", "NameError")])
+def test_a_crash_that_resembles_a_typo_is_sent(programs, receiver, source, error):
+    run(programs, source, PYTHON_LOGDRIVE_URL=receiver.url())
+    assert [it["attributes"]["exception.type"] for it in receiver.records()] == [f"builtins.{error}"]
+
+
+def test_a_crash_is_sent_while_another_thread_keeps_the_process_alive(programs, receiver):
+    source = """
+        import concurrent.futures, sys, logdrive
+        logdrive.follow(sys.argv[1])
+        executor = concurrent.futures.ThreadPoolExecutor()
+        executor.submit(sys.stdin.read)
+        raise KeyError("sku")
+    """
+    program = programs.start(source, receiver.url(), stdin=subprocess.PIPE, stderr=subprocess.DEVNULL)
+    wait_until(receiver.messages, "the crash has arrived")
+    program.communicate(timeout=PATIENCE_SECONDS)
+    assert receiver.messages() == ["uncaught exception"]
+
+
+@pytest.mark.parametrize(
+    ("body", "is_shown"),
+    [
+        ("print('alert')\n earlier(kind, error, trace)", True),
+        ("if kind is OSError:\n  print('alert')\n earlier(kind, error, trace)\n print('done')", True),
+        ("earlier(kind, kind('****'), trace)", False),
+        ("error = kind('****')\n earlier(kind, error, trace)", False),
+        ("if kind is KeyboardInterrupt:\n  earlier(kind, error, trace)", False),
+        ("if kind is KeyError:\n  return\n earlier(kind, error, trace)", False),
+    ],
+)
+def test_a_hook_shows_the_message_only_if_it_always_passes_the_exception_on(programs, receiver, body, is_shown):
+    hook = f"earlier = sys.excepthook\ndef hook(kind, error, trace):\n {body}\nsys.excepthook = hook"
+    [record] = crash(programs, receiver, "", f"exec({hook!r})", "sys")
+    assert (SECRET in repr(record)) == is_shown

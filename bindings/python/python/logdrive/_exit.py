@@ -18,7 +18,7 @@ import weakref
 from collections.abc import Callable
 from types import ModuleType
 
-from logdrive import _native, _uncaught, _unsent, _uvicorn
+from logdrive import _native, _printing, _uncaught, _unsent, _uvicorn
 from logdrive._interpreter import IS_SUBINTERPRETER
 
 TYPE_CHECKING = False
@@ -96,7 +96,7 @@ class _EndAfterInterrupt:
             return
 
         # The program's own hook may exit with a status, for which the C library's handler ships the recorders.
-        if _uncaught.is_plain(sys.excepthook) or all(client._recorder == "off" for client in clients()):
+        if _printing.is_plain(sys.excepthook) or all(client._recorder == "off" for client in clients()):
             # Python clears `sys` after all other modules, whose finalizers may log.
             vars(sys)["logdrive_end"] = _End()
 

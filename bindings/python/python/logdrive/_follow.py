@@ -64,8 +64,11 @@ def follow(url: str | None = None, **options: Any) -> Follower:
     Sentry, OpenTelemetry, pytest and Django's error mail count only on a logger that reaches no other.
 
     Uncaught exceptions are sent as FATAL, unless the program's own hook logs a record. Such a hook may
-    mask the message, so only the type and frames are sent, unless it calls the hook that `follow` has set.
-    Those of threads are not sent if a later `threading.excepthook` does not call the earlier one.
+    mask the message, so only the type and frames are sent, unless it was set later and always passes its
+    arguments to the earlier hook. `sys.excepthook` stays as it is, so an error at a prompt is not sent, nor
+    is a crash whose hook calls `os._exit`.
+
+    The exceptions of threads are not sent if a later `threading.excepthook` does not call the earlier one.
     Nor are those of greenlets, `atexit`, `__del__`, or a `Process` that calls `follow` only in its `run`.
     """
     current = _observing.follower

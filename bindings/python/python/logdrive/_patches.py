@@ -16,6 +16,7 @@ FACTORY        The record factory of `logging`           A typed format if OpenT
                                                          installed, or middleware before a queue
 EXCEPTIONS     `threading.excepthook`                    `follow`, or a flight recorder
                `sys.excepthook`                          A flight recorder
+SHUTDOWN       `threading._shutdown`                     `follow`
 BOOTSTRAP      `BaseProcess._bootstrap` of               `follow`
                `multiprocessing`
 add_to_config  An entry in `_config` of its processes    `follow`
@@ -115,6 +116,7 @@ LEVEL_METHODS = Patch()
 GET_LOGGER = Patch()
 FACTORY: Callable[[Any], None] = logging.setLogRecordFactory
 EXCEPTIONS = Patch()
+SHUTDOWN = Patch()
 BOOTSTRAP = Patch()
 UVICORN = Patch()
 UWSGI = Patch()

@@ -1,28 +1,26 @@
-"""Has the only exception hook. It ships the flight recorders before the program's own hooks run, and
-passes the exception to `follow` afterwards.
+"""Ships the flight recorders at an uncaught exception, and passes that exception to `follow`.
+
+Only a flight recorder replaces `sys.excepthook`. Consoles and libraries behave differently once that
+is not Python's own, and prompts call it too. So `follow` reads `sys.last_value` when the main thread ends.
 """
 
 from __future__ import annotations
 
 import atexit
 import logging
+import os
 import sys
 import threading
 import traceback
 from collections.abc import Callable
-from types import FunctionType
 
-from logdrive import _native, _patches
+from logdrive import _native, _patches, _printing
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from typing import Any
 
-# These hooks print an exception as it is, or pass it on to the hook in one of these variables.
-_PLAIN_PACKAGES = ("apport_python_hook", "exceptiongroup", "logdrive", "rich", "sentry_sdk", "typer")
-_EARLIER_HOOKS = ("earlier_hook", "old_excepthook", "_original_except_hook")
-
-# The `id` of each exception that a hook is reporting, until a handler gets a record with it.
+# The `id` of each exception that a thread's hook is reporting, until a handler gets a record with it.
 _unlogged: set[int] = set()
 # By thread, the exception that a hook of the program's own is reporting.
 in_own_hook: dict[int, BaseException] = {}
@@ -33,6 +31,8 @@ _has_recorder = False
 # What `watch_for_follower` was given.
 _send: Callable[[logging.LogRecord], None] | None = None
 _observe_all: Callable[[], None] | None = None
+# `sys.excepthook` at that time.
+_first_hook: object = None
 
 
 def watch_for_recorder() -> None:
@@ -49,10 +49,11 @@ def watch_for_follower(send: Callable[[logging.LogRecord], None], observe_all: C
 
     After `observe_all`, each record must reach `note_record` for as long as `in_own_hook` has an entry.
     """
-    global _send, _observe_all
-    _send, _observe_all = send, observe_all
-    _hook(sys)
+    global _send, _observe_all, _first_hook
+    _send, _observe_all, _first_hook = send, observe_all, sys.excepthook
     _hook(threading)
+    _hook_shutdown()
+    # eventlet replaces the other hook.
     atexit.register(_send_last)
 
 
@@ -72,18 +73,22 @@ def _hook(module: Any) -> None:
         error = arguments[1] if module is sys else arguments[0].exc_value
         if _has_recorder:
             dump_if_failure(error)
-        _report(error, earlier_hook, arguments)
+
+        if module is sys:
+            earlier_hook(*arguments)
+        else:
+            _report(error, earlier_hook, arguments)
 
     _patches.EXCEPTIONS.install(module, "excepthook", hook)
 
 
 def _report(error: BaseException | None, hook: Callable[..., object], arguments: tuple[object, ...]) -> None:
-    """Calls the program's hook, and sends the exception unless that has logged it."""
-    if _observe_all is None or error is None or error is _logged_last:
+    """Calls the program's hook for a thread, and sends the exception unless that has logged it."""
+    if _observe_all is None or error is None:
         hook(*arguments)
         return
 
-    shows_message = is_plain(hook)
+    shows_message = _printing.is_plain(hook)
     _unlogged.add(id(error))
     if not shows_message:
         in_own_hook[threading.get_ident()] = error
@@ -98,11 +103,34 @@ def _report(error: BaseException | None, hook: Callable[..., object], arguments:
         note_logged(error)
 
 
+def _hook_shutdown() -> None:
+    """Sends the main thread's exception before Python waits for the other threads, which may never end."""
+    original = getattr(threading, "_shutdown")
+
+    def shutdown() -> None:
+        try:
+            _send_last()
+        finally:
+            try:
+                original()
+            except BaseException as error:
+                _hide_own_frame(error)
+                raise
+
+    _patches.SHUTDOWN.install(threading, "_shutdown", shutdown)
+
+
+def _hide_own_frame(error: BaseException) -> None:
+    """Removes the frame that has caught an exception from its traceback, which will be printed."""
+    error.__traceback__ = error.__traceback__ and error.__traceback__.tb_next
+
+
 def _send_last() -> None:
-    """A later hook, such as that of Typer or Rich, need not call ours."""
+    """Sends the exception that has ended the main thread, once."""
     error = _unlogged_last()
     if error is not None:
-        _send_if_failure(error, is_plain(sys.excepthook))
+        note_logged(error)
+        _send_if_failure(error, _printing.shows_message(sys.excepthook, _first_hook))
 
 
 def _send_if_failure(error: BaseException, shows_message: bool) -> None:
@@ -124,8 +152,7 @@ def watch_workers(base: Any) -> None:
             try:
                 own_run()
             except BaseException as error:
-                # The printed traceback has no frame of ours.
-                error.__traceback__ = error.__traceback__ and error.__traceback__.tb_next
+                _hide_own_frame(error)
                 _send_if_failure(error, shows_message=True)
                 raise
 
@@ -135,24 +162,11 @@ def watch_workers(base: Any) -> None:
     _patches.BOOTSTRAP.install(base, "_bootstrap", bootstrap)
 
 
-def is_plain(hook: object) -> bool:
-    """Returns whether a hook is known to print an exception as it is. Any other may mask the message."""
-    if hook is sys.__excepthook__ or hook is getattr(threading, "__excepthook__", None):
-        return True
-    if type(hook) is not FunctionType or str(hook.__globals__.get("__name__")).partition(".")[0] not in _PLAIN_PACKAGES:
-        return False
-
-    cells = dict(zip(hook.__code__.co_freevars, hook.__closure__ or ()))
-    earlier = [cells[it].cell_contents for it in _EARLIER_HOOKS if it in cells]
-    earlier += [hook.__globals__[it] for it in _EARLIER_HOOKS if it in hook.__globals__]
-    return all(map(is_plain, earlier))
-
-
 def note_record() -> None:
     """Notes that the log gets a record. If the program's own hook writes it, it stands for the exception."""
     if in_own_hook and (error := in_own_hook.get(threading.get_ident())) is not None:
         note_logged(error)
-    elif (error := _unlogged_last()) is not None and _is_in_hook_for(error) and not is_plain(sys.excepthook):
+    elif (error := _unlogged_last()) is not None and _is_in_hook_for(error) and not _printing.is_plain(sys.excepthook):
         note_logged(error)
 
 
@@ -184,7 +198,23 @@ def _is_in_hook_for(error: BaseException) -> bool:
 def _has_ended_program(error: BaseException) -> bool:
     """pytest and interactive shells also put the exceptions that they catch in `sys.last_value`."""
     trace = error.__traceback__
-    return trace is not None and trace.tb_frame.f_globals.get("__name__") in ("__main__", "runpy")
+    if trace is None:
+        # A program that does not compile has no frame.
+        return isinstance(error, SyntaxError) and _is_program(error.filename)
+
+    frame = trace.tb_frame
+    is_outermost = frame.f_back is None and frame.f_globals.get("__name__") in ("__main__", "runpy")
+    is_typed = hasattr(sys, "ps1") and frame.f_code.co_filename.startswith("<stdin")
+    return is_outermost and not is_typed
+
+
+def _is_program(file: str | None) -> bool:
+    """Returns whether the file of a syntax error is what the interpreter was started with."""
+    if hasattr(sys, "ps1"):
+        return False
+
+    # Python names no file if it cannot decode the script.
+    return file in (None, "<string>", "<stdin>") or os.path.isfile(str(file))
 
 
 def _record_of(error: BaseException, shows_message: bool) -> logging.LogRecord:
