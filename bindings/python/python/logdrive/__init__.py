@@ -12,6 +12,7 @@ structlog, and `logdrive.loguru` with loguru.
 # A program may call `chroot` next, so all that clients and handlers need is imported here.
 from logdrive import (
     _backend,  # noqa: F401 (must precede every import of _native)
+    _follow,
     _requests,  # noqa: F401 (for the native module)
     _translation,  # noqa: F401 (for the native module)
 )
@@ -78,3 +79,7 @@ def __getattr__(name: str) -> object:
 
 def __dir__() -> list[str]:
     return sorted({*globals(), *__all__})
+
+
+# Python reads no start-up file of ours after `pip install --target`, or in a bundle.
+_follow.start_from_variable()

@@ -93,7 +93,7 @@ def follow(url: str | None = None, **options: Any) -> Follower:
 
 
 def start_from_variable() -> None:
-    """Runs at the start of the interpreter. The client opens later, when the program is known."""
+    """Runs at the import, often at the interpreter's start. The client opens later, when the program is known."""
     global _of_variable
     url = _environment.variable(_VARIABLE)
     if url and _observing.follower is None:
