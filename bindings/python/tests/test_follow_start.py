@@ -6,6 +6,7 @@ import subprocess
 import sys
 
 from conftest import PATIENCE_SECONDS
+from test_follow import run
 
 import logdrive
 
@@ -21,3 +22,25 @@ def without_site(source, **variables):
 def test_the_import_honours_the_variable(receiver):
     without_site("import logging, logdrive; logging.warning('order')", PYTHON_LOGDRIVE_URL=receiver.url())
     assert receiver.messages() == ["order"]
+
+
+def test_the_entry_point_of_the_start_file_imports_logdrive_only_for_the_variable(receiver):
+    entry_point = (SITE / "logdrive.start").read_text().strip()
+    source = f"import pkgutil, sys; pkgutil.resolve_name({entry_point!r})(); print('logdrive' in sys.modules); import logging; logging.warning('order')"
+    assert without_site(source) == "False\n"
+    assert without_site(source, PYTHON_LOGDRIVE_URL=receiver.url()) == "True\n"
+    assert receiver.messages() == ["order"]
+
+
+def test_a_subinterpreter_prints_at_most_one_line(programs, down):
+    source = """
+        try:
+            import _interpreters as interpreters
+        except ImportError:
+            import _xxsubinterpreters as interpreters
+        interpreters.destroy(interpreters.create())
+    """
+    ended = run(programs, source, PYTHON_LOGDRIVE_URL=down)
+    # Earlier versions load the native module there.
+    warnings = ["logdrive: the records of a subinterpreter are not sent"] * (sys.version_info >= (3, 12))
+    assert (ended.returncode, [it.partition(";")[0] for it in ended.stderr.splitlines()]) == (0, warnings)

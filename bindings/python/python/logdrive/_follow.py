@@ -30,8 +30,8 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from typing import Any
 
-# `logdrive.pth` names it too. It does not start with `LOGDRIVE_`, because programs in other
-# languages share the environment, and take such a variable for a mistyped option.
+# `logdrive.pth` and `_logdrive_start` name it too. It does not start with `LOGDRIVE_`, because programs
+# in other languages share the environment, and take such a variable for a mistyped option.
 _VARIABLE = "PYTHON_LOGDRIVE_URL"
 # The SGR sequences with which a formatter colours its line for a terminal.
 _COLOURS = r"\x1b\[[0-9;:]*m"
