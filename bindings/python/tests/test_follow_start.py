@@ -1,10 +1,12 @@
 """How `logdrive.follow` starts: by its variable, and without a URL."""
 
+import json
 import os
 import pathlib
 import subprocess
 import sys
 
+import pytest
 from conftest import PATIENCE_SECONDS
 from test_follow import run
 
@@ -44,3 +46,26 @@ def test_a_subinterpreter_prints_at_most_one_line(programs, down):
     # Earlier versions load the native module there.
     warnings = ["logdrive: the records of a subinterpreter are not sent"] * (sys.version_info >= (3, 12))
     assert (ended.returncode, [it.partition(";")[0] for it in ended.stderr.splitlines()]) == (0, warnings)
+
+
+@pytest.mark.parametrize("path", ["direct", "queue", "buffer"])
+def test_the_first_record_has_its_span(programs, receiver, path):
+    source = """
+        import logging, logging.handlers, queue, sys
+        from opentelemetry import trace
+        def span(number):
+            return trace.use_span(trace.NonRecordingSpan(trace.SpanContext(number, number, False)))
+        console = logging.StreamHandler()
+        listener = logging.handlers.QueueListener(queue.Queue(), console)
+        buffer = logging.handlers.MemoryHandler(10, target=console)
+        logging.root.addHandler({"direct": console, "queue": logging.handlers.QueueHandler(listener.queue), "buffer": buffer}[sys.argv[1]])
+        for number in (1, 2):
+            with span(number):
+                logging.warning("order")
+        with span(3):
+            buffer.flush()
+        listener.start()
+        listener.stop()
+    """
+    run(programs, source, path, PYTHON_LOGDRIVE_URL=receiver.url(format="otel"))
+    assert [json.loads(it).get("trace_id") for it in receiver.messages()] == [f"{it:032x}" for it in (1, 2)]

@@ -7,6 +7,7 @@ import logging
 import os
 import re
 import sys
+import time
 from collections.abc import Callable
 
 from logdrive import (
@@ -165,6 +166,11 @@ class _Output(Handler):
     """The handler behind a follower. It is on no logger."""
 
     _is_follower = True
+
+    def __init__(self, url: str, **options: Any) -> None:
+        super().__init__(url, **options)
+        # Earlier records have not passed our record factory.
+        self.opened_at = time.time()
 
     def send_line(self, record: logging.LogRecord, line_of: Callable[[logging.LogRecord], object]) -> None:
         """Sends a record with another handler's line as its message."""
