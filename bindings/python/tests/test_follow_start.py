@@ -69,3 +69,20 @@ def test_the_first_record_has_its_span(programs, receiver, path):
     """
     run(programs, source, path, PYTHON_LOGDRIVE_URL=receiver.url(format="otel"))
     assert [json.loads(it).get("trace_id") for it in receiver.messages()] == [f"{it:032x}" for it in (1, 2)]
+
+
+def test_without_a_url_it_raises_unless_it_is_not_required(programs, receiver):
+    source = """
+        import logging, sys, logdrive
+        handle = logging.Handler.handle
+        follower = logdrive.follow(required=sys.argv[1] == "required", name="shop")
+        logging.warning("order")
+        print(logging.Handler.handle is handle, follower.flush(50), follower.client.stats()["accepted"], follower.stop())
+    """
+    assert "ConfigurationError" in run(programs, source, "required").stderr
+
+    ended = run(programs, source, "optional")
+    assert (ended.stdout, ended.stderr) == ("True True 0 True\n", "WARNING:root:order\n")
+
+    ended = run(programs, source, "optional", LOGDRIVE_URL=receiver.url())
+    assert (ended.stdout, receiver.messages()) == ("False True 1 True\n", ["order"])

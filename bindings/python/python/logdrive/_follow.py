@@ -42,7 +42,7 @@ _has_process_hooks = False
 _of_variable: Follower | None = None
 
 
-def follow(url: str | None = None, **options: Any) -> Follower:
+def follow(url: str | None = None, *, required: bool = True, **options: Any) -> Follower:
     """Sends each record that the program's own handlers write to `url`, once.
 
     Call it at any point of the start. It is on no logger, so no configuration of `logging` removes
@@ -51,6 +51,9 @@ def follow(url: str | None = None, **options: Any) -> Follower:
 
     Without arguments, it returns the current follower, or else reads `LOGDRIVE_URL`. A second call
     with other arguments replaces the first, and warns if it names another destination.
+
+    If there is no URL at all, it raises ConfigurationError. With `required=False` it does nothing
+    instead, and returns a follower that gets no records.
 
     The workers of `multiprocessing` follow too, with any start method. One that is not forked begins
     after it has imported the main module, and lacks an `on_warning` that cannot be pickled.
@@ -78,8 +81,10 @@ def follow(url: str | None = None, **options: Any) -> Follower:
         return current
 
     url = url or _environment.variable(_VARIABLE) or _environment.variable("LOGDRIVE_URL")
+    if not url and not required:
+        return Follower("memory://", {})
     if not url:
-        raise ConfigurationError(f"follow has no destination; pass a URL, or set {_VARIABLE}")
+        raise ConfigurationError(f"follow has no destination; pass a URL, or set {_VARIABLE} or LOGDRIVE_URL, or pass required=False")
 
     follower = Follower(url, options)
     follower._open()
