@@ -66,6 +66,7 @@ def follow(url: str | None = None, *, required: bool = True, **options: Any) -> 
 
     A record is left to a `Handler` that sends it to the same address, spelled alike. The handlers of
     Sentry, OpenTelemetry, pytest and Django's error mail count only on a logger that reaches no other.
+    A handler that passes records to or from loguru does not count.
 
     Uncaught exceptions are sent as FATAL, unless the program's own hook logs a record. Such a hook may
     mask the message, so only the type and frames are sent, unless it was set later and always passes its
@@ -240,6 +241,7 @@ def _start(follower: Follower) -> None:
     _has_process_hooks = True
     _uncaught.watch_for_follower(_send_uncaught, _observing.withdraw_shortcut)
     _imports.when_imported("multiprocessing.process", _cover_workers)
+    _imports.when_imported("loguru._handler", _notice_loguru)
 
     # A parent delivers what its children leave only if it has a client, even if it never logs.
     atexit.register(_open_for_pool)
@@ -250,6 +252,11 @@ def _start(follower: Follower) -> None:
 def _cover_workers(module: Any) -> None:
     _uncaught.watch_workers(module.BaseProcess)
     _workers.pass_on(module, _arguments_for_worker, _start_in_worker)
+
+
+def _notice_loguru(module: Any) -> None:
+    # A handler that has counted as a writer may pass its records on from now on.
+    _observing.withdraw_shortcut()
 
 
 def _arguments_for_worker() -> _workers.Arguments | None:

@@ -51,10 +51,13 @@ def _core() -> Any:
     return getattr(getattr(sys.modules.get("loguru"), "logger", None), "_core", None)
 
 
-def _our_handlers() -> list[Any]:
+def handlers() -> list[Any]:
     """loguru replaces its dictionary of handlers as a whole, so reading it needs no lock."""
-    handlers = getattr(_core(), "handlers", {}).values()
-    return [handler for handler in handlers if isinstance(_target_of(handler), _native.RecordHandler)]
+    return list(getattr(_core(), "handlers", {}).values())
+
+
+def _our_handlers() -> list[Any]:
+    return [handler for handler in handlers() if isinstance(_target_of(handler), _native.RecordHandler)]
 
 
 def _target_of(handler: Any) -> Any:

@@ -7,7 +7,8 @@ Patch          Replaces                                  Trigger
 =============  ========================================  ===========================================
 HANDLE         `logging.Handler.handle`                  `follow`, until `stop`
 FORMAT         `format` of a single handler              `follow`, while that handler has a record
-                                                         whose line is needed
+                                                         whose line is needed, or which it may
+                                                         not format
 LOG            `logging.Logger._log`                     `accelerate`, and so `basicConfig`
 LEVEL_METHODS  `Logger.debug` and the like, and          A flight recorder or a temporary level for
                `LoggerAdapter.log`                       a file, while it lasts
