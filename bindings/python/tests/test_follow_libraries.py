@@ -72,3 +72,65 @@ def test_a_handler_that_prints_by_itself_counts_although_loguru_is_imported(prog
     """
     ended = run(programs, source, PYTHON_LOGDRIVE_URL=receiver.url())
     assert (receiver.messages(), warnings_of(ended)) == (["order"], [])
+
+
+LOGURU = "from loguru import logger as log"
+STRUCTLOG = "import structlog; log = structlog.get_logger()"
+SINK = "from logdrive.loguru import Sink; log.add(Sink(url))"
+# Each set-up, and the remedy that its warning names.
+SET_UPS = [
+    (LOGURU, "logdrive.loguru.Sink"),
+    (f"{LOGURU}; log.remove(); log.add(lambda line: print(line))", "logdrive.loguru.Sink"),
+    (f"{LOGURU}; {SINK}; log.info('first'); log.remove(); log.add(sys.stdout)", "logdrive.loguru.Sink"),
+    (f"{LOGURU}; {SINK}", None),
+    (f"{LOGURU}; log.add(logging.StreamHandler())", None),
+    (f"{LOGURU}; log.add(lambda line: logging.getLogger('app').warning(line))", None),
+    (STRUCTLOG, "structlog.stdlib.LoggerFactory"),
+    (f"{STRUCTLOG}; structlog.configure(logger_factory=structlog.WriteLoggerFactory())", "structlog.stdlib.LoggerFactory"),
+    (f"{STRUCTLOG}; structlog.stdlib.recreate_defaults()", None),
+]
+
+
+@pytest.mark.parametrize("is_imported_first", [False, True])
+@pytest.mark.parametrize(("set_up", "remedy"), SET_UPS)
+def test_a_library_that_logs_past_it_causes_one_line_at_once(programs, receiver, set_up, remedy, is_imported_first):
+    source = f"""
+        import logging, os, sys, logdrive
+        url = sys.argv[1]
+        {"import loguru, structlog" * is_imported_first}
+        logdrive.follow(url)
+        {set_up}
+        log.warning("order")
+        print("after the first", file=sys.stderr)
+        log.warning("order")
+    """
+    ended = run(programs, source, receiver.url(), PYTHONWARNINGS="error")
+    warnings = warnings_of(ended)
+    if remedy is None:
+        assert (warnings, sum("order" in it for it in receiver.messages())) == ([], 2)
+    else:
+        [warning] = warnings
+        assert remedy in warning and ended.stderr.index(warning) < ended.stderr.index("after the first")
+        assert (ended.stdout + ended.stderr).count("order") == 2
+
+
+@pytest.mark.parametrize(
+    ("options", "calls"),
+    [
+        ({}, "structlog.get_logger().bind(user='ada'); loguru.logger.bind(user='ada').trace('hidden')"),
+        ({"warnings": "false"}, "structlog.get_logger().info('order'); loguru.logger.info('order')"),
+        ({}, "logdrive.follow().stop(); structlog.get_logger().info('order'); loguru.logger.info('order')"),
+    ],
+)
+def test_no_line_appears_if_they_write_nothing_or_nobody_asks(programs, receiver, options, calls):
+    source = f"import logdrive, loguru, structlog\n{calls}"
+    assert warnings_of(run(programs, source, PYTHON_LOGDRIVE_URL=receiver.url(**options))) == []
+
+
+def test_a_watched_module_keeps_its_own_loader(programs, down):
+    source = """
+        import loguru._handler, multiprocessing.process, structlog._output
+        for module in (loguru._handler, multiprocessing.process, structlog._output):
+            print(type(module.__loader__).__name__, type(module.__spec__.loader).__name__)
+    """
+    assert run(programs, source, PYTHON_LOGDRIVE_URL=down).stdout.split() == ["SourceFileLoader"] * 6

@@ -16,6 +16,7 @@ from logdrive import (
     _exit,
     _formatting,
     _imports,
+    _libraries,
     _masking,
     _observing,
     _originals,
@@ -66,7 +67,8 @@ def follow(url: str | None = None, *, required: bool = True, **options: Any) -> 
 
     A record is left to a `Handler` that sends it to the same address, spelled alike. The handlers of
     Sentry, OpenTelemetry, pytest and Django's error mail count only on a logger that reaches no other.
-    A handler that passes records to or from loguru does not count.
+    A handler that passes records to or from loguru does not count. If loguru or structlog logs past both
+    `logging` and logdrive, one line on standard error says so.
 
     Uncaught exceptions are sent as FATAL, unless the program's own hook logs a record. Such a hook may
     mask the message, so only the type and frames are sent, unless it was set later and always passes its
@@ -242,6 +244,7 @@ def _start(follower: Follower) -> None:
     _uncaught.watch_for_follower(_send_uncaught, _observing.withdraw_shortcut)
     _imports.when_imported("multiprocessing.process", _cover_workers)
     _imports.when_imported("loguru._handler", _notice_loguru)
+    _imports.when_imported("structlog._output", lambda module: _libraries.watch_structlog(module, _warn))
 
     # A parent delivers what its children leave only if it has a client, even if it never logs.
     atexit.register(_open_for_pool)
@@ -257,6 +260,7 @@ def _cover_workers(module: Any) -> None:
 def _notice_loguru(module: Any) -> None:
     # A handler that has counted as a writer may pass its records on from now on.
     _observing.withdraw_shortcut()
+    _libraries.watch_loguru(module, _warn)
 
 
 def _arguments_for_worker() -> _workers.Arguments | None:
@@ -285,6 +289,12 @@ def _open_for_pool() -> None:
 def _current_output() -> _Output | None:
     follower = _observing.follower
     return None if follower is None else follower._try_open()
+
+
+def _warn(message: str) -> None:
+    output = _current_output()
+    if output is not None:
+        output.warn(message)
 
 
 def _send_uncaught(record: logging.LogRecord) -> None:

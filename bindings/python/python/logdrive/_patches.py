@@ -1,33 +1,29 @@
 """Installs and removes everything that logdrive replaces in other modules.
 
-Importing logdrive installs none. Each patch has a trigger, and stays unless its end is listed:
+Without `PYTHON_LOGDRIVE_URL`, importing logdrive replaces nothing. Each patch has a trigger, and
+stays unless its end is listed:
 
-=============  ========================================  ===========================================
-Patch          Replaces                                  Trigger
-=============  ========================================  ===========================================
-HANDLE         `logging.Handler.handle`                  `follow`, until `stop`
-FORMAT         `format` of a single handler              `follow`, while that handler has a record
-                                                         whose line is needed, or which it may
-                                                         not format
-LOG            `logging.Logger._log`                     `accelerate`, and so `basicConfig`
-LEVEL_METHODS  `Logger.debug` and the like, and          A flight recorder or a temporary level for
-               `LoggerAdapter.log`                       a file, while it lasts
-GET_LOGGER     `getLogger` of the loggers' manager       A temporary level, while it lasts
-FACTORY        The record factory of `logging`           A typed format if OpenTelemetry is
-                                                         installed, or middleware before a queue
-EXCEPTIONS     `threading.excepthook`                    `follow`, or a flight recorder
-               `sys.excepthook`                          A flight recorder
-SHUTDOWN       `threading._shutdown`                     `follow`
-BOOTSTRAP      `BaseProcess._bootstrap` of               `follow`
-               `multiprocessing`
-add_to_config  An entry in `_config` of its processes    `follow`
-add_finder     The first entry of `sys.meta_path`        `follow`, to notice the import of a module
-                                                         that it patches
-UVICORN        The name `signal` in `uvicorn.server`     A client
-UWSGI          `uwsgi.post_fork_hook`                    A handler in the master of uWSGI
-STRUCTLOG      The methods of structlog's filtering      A flight recorder or a temporary level,
-               logger                                    while it lasts
-=============  ========================================  ===========================================
+* HANDLE: `logging.Handler.handle`, from `follow` until `stop`.
+* FORMAT: `format` of one handler, while it has a record of which `follow` needs the line.
+* LOG: `logging.Logger._log`, for `accelerate` and `basicConfig`.
+* LEVEL_METHODS: `Logger.debug` and the like and `LoggerAdapter.log`, while there is a flight recorder
+  or a temporary level for a source file.
+* GET_LOGGER: `getLogger` of the loggers' manager, while there is a temporary level.
+* FACTORY: the record factory, for a typed format if OpenTelemetry is installed, and for the middleware
+  in front of a queue.
+* EXCEPTIONS: `threading.excepthook`, for `follow` or a flight recorder. `sys.excepthook`, only for a
+  flight recorder.
+* SHUTDOWN: `threading._shutdown`, for `follow`.
+* BOOTSTRAP: `BaseProcess._bootstrap` of `multiprocessing`, for `follow`.
+* `add_to_config`: an entry in `_config` of its processes, for `follow`.
+* `add_finder`: the first entry of `sys.meta_path`, for `follow`, which patches `multiprocessing`, loguru
+  and structlog only when they are imported.
+* UVICORN: the name `signal` in `uvicorn.server`, for any client.
+* UWSGI: `uwsgi.post_fork_hook`, for a handler in the master of uWSGI.
+* STRUCTLOG: the methods of structlog's filtering logger, while there is a flight recorder or a
+  temporary level.
+* STRUCTLOG_WRITE: the methods of structlog's own file loggers, from `follow` until it has warned of one.
+* LOGURU_EMIT: `emit` of loguru's handlers, from `follow` until it has warned of them.
 
 The callbacks of `atexit` and `os.register_at_fork` replace nothing, and are not listed.
 """
@@ -122,3 +118,5 @@ BOOTSTRAP = Patch()
 UVICORN = Patch()
 UWSGI = Patch()
 STRUCTLOG = Patch()
+STRUCTLOG_WRITE = Patch()
+LOGURU_EMIT = Patch()
