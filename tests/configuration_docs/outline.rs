@@ -118,7 +118,7 @@ pub const SECTIONS: &[Section] = &[
         introduction: "See docs/stores.md for examples of each format.",
         common: &[
             "format", "attributes", "record.origin", "redact", "record.thread", "template",
-            "passthrough", "timestamps",
+            "passthrough", "follow.fields", "timestamps",
         ],
         tuning: &["json.types", "aliases", "record.bytes_max", "record.truncate"],
     },

@@ -17,7 +17,7 @@ def warnings_of(ended):
     return [it for it in ended.stderr.splitlines() if it.startswith("logdrive:")]
 
 
-@pytest.mark.parametrize("options", [{}])
+@pytest.mark.parametrize("options", [{}, {"follow.fields": "true"}])
 @pytest.mark.parametrize("way", PASSING_ON)
 def test_a_record_that_is_passed_to_loguru_arrives_once_as_loguru_shows_it(programs, receiver, way, options):
     source = f"""

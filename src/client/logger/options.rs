@@ -33,6 +33,8 @@ pub struct RecordOptions {
     pub is_in_memory: bool,
     /// Whether a call that yields no record may be reported (the option `warnings`).
     pub warns: bool,
+    /// Whether a followed record keeps its fields (the option `follow.fields`).
+    pub follows_fields: bool,
     /// The names in the `redact` option.
     pub redacted: Option<Names>,
 }
@@ -52,6 +54,7 @@ impl RecordOptions {
             is_console: settings.local.stream.is_some(),
             is_in_memory: settings.client.is_in_memory,
             warns: settings.client.warnings,
+            follows_fields: settings.client.follow_fields,
             writes_lines: settings.all_destinations().any(Settings::writes_adapter_lines),
             writes_only_lines: settings.all_destinations().all(Settings::writes_adapter_lines)
                 && settings.batch.console == Console::None,

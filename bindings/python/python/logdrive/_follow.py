@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 import atexit
+import contextlib
 import logging
 import os
-import re
 import sys
 import time
 from collections.abc import Callable
@@ -35,8 +35,6 @@ if TYPE_CHECKING:
 # `logdrive.pth` and `_logdrive_start` name it too. It does not start with `LOGDRIVE_`, because programs
 # in other languages share the environment, and take such a variable for a mistyped option.
 _VARIABLE = "PYTHON_LOGDRIVE_URL"
-# The SGR sequences with which a formatter colours its line for a terminal.
-_COLOURS = r"\x1b\[[0-9;:]*m"
 
 _has_process_hooks = False
 # The follower that the variable has started.
@@ -64,6 +62,11 @@ def follow(url: str | None = None, *, required: bool = True, **options: Any) -> 
     a format without `message`, may hide data, so its line is the message, and `extras=True` is needed
     for the extras. What a handler changes in its `emit` or its stream is not seen, nor is a `handle`
     that replaces the standard one.
+
+    With the option `follow.fields`, such a line only tells what is masked. If it has the message
+    unchanged, that is sent with the exception as the line shows it. An extra is omitted if the formatter
+    can read it, and the line does not show it unchanged. The members of a JSON line become the attributes.
+    A handler that does not format a record then does not count, and is named in one line.
 
     A record is left to a `Handler` that sends it to the same address, spelled alike. The handlers of
     Sentry, OpenTelemetry, pytest and Django's error mail count only on a logger that reaches no other.
@@ -180,25 +183,76 @@ class _Output(Handler):
         # Earlier records have not passed our record factory.
         self.opened_at = time.time()
 
-    def send_line(self, record: logging.LogRecord, line_of: Callable[[logging.LogRecord], object]) -> None:
-        """Sends a record with another handler's line as its message."""
+        # The module `_shown`, with the option `follow.fields`. Without that, nothing imports `json`.
+        self._shown = None
+        self.follows_fields = self.target._follows_fields
+        if self.follows_fields:
+            from logdrive import _shown
+
+            self._shown = _shown
+
+    def send_line(self, record: logging.LogRecord, line_of: Callable[[logging.LogRecord], object], writer: Any = None) -> None:
+        """Sends a record with another handler's line as its message, or the fields that this line allows.
+
+        `writer` is that handler, if the line is all its own work.
+        """
         try:
-            line = _formatting.text(line_of(record))
-            if "\x1b" in line:
-                # terminfo's reset also selects the default character set.
-                line = re.sub(_COLOURS, "", line).replace("\x1b(B", "")
-            if self._redacts:
-                masking = _masking.Masking(self.target)
-                masking.record(_events.unpacked(record))
-                line = masking.scan(line)
+            line = _formatting.without_colours(_formatting.text(line_of(record)))
+            scan = self._scan_for(record)
+            shown = self._fields_in(record, line, writer, scan)
+            if scan is not None:
+                line = scan(line)
         except Exception:
             self._count_invalid(record)
             raise
 
-        if self._thread_name:
+        if shown is not None:
+            self.handle(shown)
+        elif self._thread_name:
             self._write(_with_thread(record, bool(self._extras)), line, True, True)
         else:
             self._write(record, line, bool(self._extras), True)
+
+    def send_plain(self, record: logging.LogRecord, writer: Any) -> None:
+        """Sends a record that a plain formatter has written. Its message may be a line of JSON, as from structlog."""
+        shown = None
+        if self._shown is not None and _originals.is_plain(writer.formatter or _originals.default_formatter()):
+            # The members may be nested too deeply.
+            with contextlib.suppress(RecursionError):
+                shown = self._shown.of_message(record, self._scan_for(record))
+        self.handle(shown or record)
+
+    def _scan_for(self, record: logging.LogRecord) -> Callable[[str], str] | None:
+        """Returns what removes a record's values for the option `redact` from a text, if that is set."""
+        if not self._redacts:
+            return None
+
+        masking = _masking.Masking(self.target)
+        masking.record(_events.unpacked(record))
+        return masking.scan
+
+    def _fields_in(self, record: logging.LogRecord, line: str, writer: Any, scan: Callable[[str], str] | None) -> logging.LogRecord | None:
+        """Returns None if the line itself is to be sent."""
+        if self._shown is None:
+            return None
+
+        try:
+            shown = self._shown.of_json(record, line, scan)
+            if shown is None and writer is not None:
+                shown = self._shown.of_text(record, line, writer, scan)
+        except Exception:
+            # The formatter may have left a record that cannot be formatted again.
+            return None
+
+        if shown is not None and self._extras:
+            # The program has declared all extras safe.
+            vars(shown).update((name, value) for name, value in vars(record).items() if self._lacks_extra(shown, name))
+        return shown
+
+    @staticmethod
+    def _lacks_extra(shown: logging.LogRecord, name: str) -> bool:
+        fields = vars(shown)
+        return name not in _formatting.STANDARD_FIELDS and name not in fields and name not in fields.get("extra", ())
 
     def close(self) -> None:
         """Does nothing: `dictConfig` closes every handler that exists, which would end the run."""

@@ -13,6 +13,8 @@ BLANK_RECORD = logging.LogRecord("", 0, "", 0, "", (), None)
 STANDARD_FIELDS = {*vars(BLANK_RECORD), "message", "asctime", "taskName"}
 STANDARD_FIELDS.add(OWN_LEVEL_FIELD)
 
+# The SGR sequences with which a formatter colours its line for a terminal.
+_COLOURS = r"\x1b\[[0-9;:]*m"
 _PLACEHOLDER = r"%%|%\(([^)]*)\)[-#0 +.\d]*[hlL]?[a-zA-Z]"
 _NUMERIC_PLACEHOLDER = r"%%|%\(([^)]*)\)([-#0 +\d]*)[.\d]*[hlL]?[cdiuoxXeEfFgG]"
 
@@ -29,6 +31,15 @@ def with_text_placeholders(template: str, is_text: Callable[[str], bool]) -> str
         return f"%({match[1]}){match[2]}s" if match[1] and is_text(match[1]) else match[0]
 
     return re.sub(_NUMERIC_PLACEHOLDER, replace, template)
+
+
+def without_colours(line: str) -> str:
+    """Removes the sequences that colour a line for a terminal."""
+    if "\x1b" not in line:
+        return line
+
+    # terminfo's reset also selects the default character set.
+    return re.sub(_COLOURS, "", line).replace("\x1b(B", "")
 
 
 def copied(record: logging.LogRecord) -> logging.LogRecord:

@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from typing import Any
 
 # loguru's recipe for the records of `logging` calls `logger.opt(...).log(...)`.
-_RECIPE_WORDS = {"loguru", "opt", "log"}
+_RECIPE_WORDS = {"opt", "log"}
 _LOGURU_WARNING = "the records of loguru are not sent; add logdrive.loguru.Sink(url) as a sink"
 _STRUCTLOG_WARNING = (
     "the records of structlog are not sent; configure it with logger_factory=structlog.stdlib.LoggerFactory(), "
@@ -44,7 +44,8 @@ def may_pass_on(handler: Any) -> bool:
 
 def follows_recipe(handler: Any) -> bool:
     """Returns whether a handler passes records to loguru even if it formats them first."""
-    return _RECIPE_WORDS <= (_vocabulary.of(handler) or set())
+    names = getattr(getattr(handler.emit, "__code__", None), "co_names", ())
+    return _RECIPE_WORDS.issubset(names) and may_pass_on(handler)
 
 
 def watch_loguru(module: Any, warn: Callable[[str], None]) -> None:

@@ -185,3 +185,4 @@ _KNOWN: dict[tuple[object, str], object] = {
 }
 _formatting_methods = operator.attrgetter(*FORMATTING)
 _AT_IMPORT = [method if is_original(method) else _UNKNOWN for method in _formatting_methods(logging)]
+STANDARD_FORMAT = known(logging.Handler, "format")

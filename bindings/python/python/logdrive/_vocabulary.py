@@ -26,7 +26,7 @@ _found: weakref.WeakKeyDictionary[object, frozenset[str] | None] = weakref.WeakK
 
 
 def of(owner: object) -> frozenset[str] | None:
-    """Returns the words as they were at the first call, or None if `owner` refers to too many objects.
+    """Returns the words as they were at the first call, or None if not all of them can be found.
 
     Any object of loguru counts as `loguru`, and a logger of `logging` as `getLogger`.
     """
@@ -34,7 +34,12 @@ def of(owner: object) -> frozenset[str] | None:
     with contextlib.suppress(KeyError, TypeError):
         return _found[owner]
 
-    words = _search(owner)
+    try:
+        words = _search(owner)
+    except Exception:
+        # A class is unusual, or another thread has changed an object.
+        return None
+
     with contextlib.suppress(TypeError):
         _found[owner] = words
     return words
