@@ -182,7 +182,7 @@ for wait in (client.flush, client.close):
         threading.Timer(0.3, os.kill, (os.getpid(), signal.SIGINT)).start()
         wait(100_000)
     except KeyboardInterrupt:
-        print("interrupted")
+        print("interrupted", flush=True)
 os._exit(0)
 """
     program = programs.start(source, down)
