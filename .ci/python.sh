@@ -1,5 +1,6 @@
 # The interpreters that the Python package is tested on: the first CPython that is found and, in the
-# full run, the oldest and the newest of the others from 3.10 on. Sourced after common.sh.
+# full run, the oldest and the newest of the others from 3.10 on, and the peer python-3.14. Sourced
+# after common.sh.
 
 maturin=1.16.0
 uwsgi=2.0.31
@@ -22,6 +23,10 @@ if [ ${#found[@]} -gt 3 ]; then
     mapfile -t -O 1 found < <(printf '%s\n' "${found[@]:1}" | sort --version-sort | sed '1b;$!d')
     found=("${found[@]:0:3}")
 fi
+# 3.14 starts workers by forkserver, and has pools of subinterpreters.
+peer_python=$peers_dir/python-3.14/bin/python3
+has_314() { [[ " ${found[*]}" == *" 3.14 "* ]]; }
+if [ -x "$peer_python" ] && ! has_314; then found+=("3.14 $peer_python"); fi
 if is_gate; then found=("${found[0]}"); fi
 read -r first_version first_python <<<"${found[0]}"
 

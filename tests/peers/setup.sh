@@ -214,6 +214,7 @@ clickhouse)
     ;;
 kubernetes) conda_install kubernetes-{server,client}=1.34.3 etcd=3.4.16 kubernetes-helm=4.2.0 ;;
 redis) conda_install redis-server=8.8.0 ;;
+python-3.14) conda_install python=3.14 ;;
 python-programs)
     # With redis-py 8.2, an RQ worker can wait a minute for its subscriber thread when it exits.
     pip_install rq==3.1.0 redis==6.4.0 scrapy==2.19.0
