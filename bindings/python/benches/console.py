@@ -25,9 +25,16 @@ console = dict(level="INFO", format={line!r}, stream=sys.stdout)
 {setup}
 log = logging.getLogger("orders")
 for number in range(int(calls)):
-    log.info("order %d accepted", number, extra={{"user": "ada"}})
+    log.info("order %d accepted", number, extra={extra})
 """
-LINES = ["%(levelname)s:%(name)s:%(message)s", "%(asctime)s %(levelname)s %(message)s"]
+ONE_EXTRA = '{"user": "ada"}'
+FIVE_EXTRAS = '{"user": "ada", "request_id": f"{number:016x}", "route": "/orders", "status": 200, "took_ms": number / 8}'
+# The format and the extras of each column.
+COLUMNS = {
+    "Python's default format": ("%(levelname)s:%(name)s:%(message)s", ONE_EXTRA),
+    "A format with the time": ("%(asctime)s %(levelname)s %(message)s", ONE_EXTRA),
+    "The default format and five extras": ("%(levelname)s:%(name)s:%(message)s", FIVE_EXTRAS),
+}
 SETUPS = {
     "`logging.basicConfig`: only the console": "logging.basicConfig(**console)",
     "The same and `logdrive.Handler`": "logging.basicConfig(**console); logging.root.addHandler(logdrive.Handler(url + '&level=info'))",
@@ -36,7 +43,7 @@ SETUPS = {
 }
 
 
-def instructions(logdrive: str, setup: str, line: str, calls: int) -> tuple[int, int]:
+def instructions(logdrive: str, setup: str, line: str, extra: str, calls: int) -> tuple[int, int]:
     """Returns the instructions of the calling thread, and those of all threads."""
     with tempfile.TemporaryDirectory(dir="/dev/shm") as name:
         folder = Path(name)
@@ -46,7 +53,7 @@ def instructions(logdrive: str, setup: str, line: str, calls: int) -> tuple[int,
                 address = re.findall(r"127\.0\.0\.1:\d+", receiver.stdout.readline())[0]
                 url = f"receivers://{address}/app?name=bench&ring.dir={folder}/ring&close.deadline=1m"
                 valgrind = ["valgrind", "-q", "--tool=callgrind", "--separate-threads=yes", f"--callgrind-out-file={folder}/out"]
-                worker = [sys.executable, "-c", WORKER.format(setup=setup, line=line), url, str(calls)]
+                worker = [sys.executable, "-c", WORKER.format(setup=setup, line=line, extra=extra), url, str(calls)]
                 subprocess.run([*valgrind, *worker], stdout=console, env=os.environ | {"PYTHONHASHSEED": "0"}, check=True)
             finally:
                 receiver.kill()
@@ -61,8 +68,8 @@ def instructions(logdrive: str, setup: str, line: str, calls: int) -> tuple[int,
         return threads[0], sum(threads)
 
 
-def cell(logdrive: str, setup: str, line: str) -> str:
-    short, long = (instructions(logdrive, setup, line, calls) for calls in (FEW_CALLS, MANY_CALLS))
+def cell(logdrive: str, setup: str, line: str, extra: str) -> str:
+    short, long = (instructions(logdrive, setup, line, extra, calls) for calls in (FEW_CALLS, MANY_CALLS))
     per_call = [(many - few) // (MANY_CALLS - FEW_CALLS) for few, many in zip(short, long, strict=True)]
     return " / ".join(f"{round(count, -2):,}" for count in per_call)
 
@@ -72,9 +79,9 @@ def main() -> None:
     parser.add_argument("--logdrive", default="logdrive", help="the command that runs the receiver")
     logdrive = parser.parse_args().logdrive
 
-    print("| Set-up | Python's default format | A format with the time |\n|---|---|---|")
+    print(f"| Set-up | {' | '.join(COLUMNS)} |\n|---|{'---|' * len(COLUMNS)}")
     for name, setup in SETUPS.items():
-        print(f"| {name} | {' | '.join(cell(logdrive, setup, line) for line in LINES)} |", flush=True)
+        print(f"| {name} | {' | '.join(cell(logdrive, setup, *column) for column in COLUMNS.values())} |", flush=True)
 
 
 if __name__ == "__main__":
