@@ -7,6 +7,8 @@ import logging
 import logging.handlers
 import queue
 import random
+import sys
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 import structlog
@@ -158,6 +160,24 @@ def test_the_argument_extras_decides_if_it_is_given(log, extras, attributes):
     record = only(follower)
     follower.stop()
     assert record == ("paid", attributes)
+
+
+def test_threads_lose_nothing_at_a_handler_that_must_be_seen_to_format(follower, log):
+    class Own(logging.Handler):
+        def emit(self, record):
+            # A copy, so that only the call of `format` shows that it formats.
+            self.format(copy.copy(record))
+
+    log.addHandler(Own())
+    log.info("first")
+    interval = sys.getswitchinterval()
+    sys.setswitchinterval(1e-5)
+    try:
+        with ThreadPoolExecutor(4) as pool:
+            list(pool.map(log.info, map(str, range(2000))))
+    finally:
+        sys.setswitchinterval(interval)
+    assert sorted(it.text for it in follower.client.take_records()) == sorted(["first", *map(str, range(2000))])
 
 
 HANDLERS = """

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import atexit
-import contextlib
 import logging
 import os
 import sys
@@ -199,7 +198,7 @@ class _Output(Handler):
         try:
             line = _formatting.without_colours(_formatting.text(line_of(record)))
             scan = self._scan_for(record)
-            shown = self._fields_in(record, line, writer, scan)
+            shown = None if self._shown is None else self._shown.of_line(record, line, writer, scan)
             if scan is not None:
                 line = scan(line)
         except Exception:
@@ -207,7 +206,7 @@ class _Output(Handler):
             raise
 
         if shown is not None:
-            self.handle(shown)
+            self.handle(_with_extras_of(record, shown) if self._extras else shown)
         elif self._thread_name:
             self._write(_with_thread(record, bool(self._extras)), line, True, True)
         else:
@@ -217,9 +216,7 @@ class _Output(Handler):
         """Sends a record that a plain formatter has written. Its message may be a line of JSON, as from structlog."""
         shown = None
         if self._shown is not None and _originals.is_plain(writer.formatter or _originals.default_formatter()):
-            # The members may be nested too deeply.
-            with contextlib.suppress(RecursionError):
-                shown = self._shown.of_message(record, self._scan_for(record))
+            shown = self._shown.of_message(record, self._scan_for(record))
         self.handle(shown or record)
 
     def _scan_for(self, record: logging.LogRecord) -> Callable[[str], str] | None:
@@ -230,29 +227,6 @@ class _Output(Handler):
         masking = _masking.Masking(self.target)
         masking.record(_events.unpacked(record))
         return masking.scan
-
-    def _fields_in(self, record: logging.LogRecord, line: str, writer: Any, scan: Callable[[str], str] | None) -> logging.LogRecord | None:
-        """Returns None if the line itself is to be sent."""
-        if self._shown is None:
-            return None
-
-        try:
-            shown = self._shown.of_json(record, line, scan)
-            if shown is None and writer is not None:
-                shown = self._shown.of_text(record, line, writer, scan)
-        except Exception:
-            # The formatter may have left a record that cannot be formatted again.
-            return None
-
-        if shown is not None and self._extras:
-            # The program has declared all extras safe.
-            vars(shown).update((name, value) for name, value in vars(record).items() if self._lacks_extra(shown, name))
-        return shown
-
-    @staticmethod
-    def _lacks_extra(shown: logging.LogRecord, name: str) -> bool:
-        fields = vars(shown)
-        return name not in _formatting.STANDARD_FIELDS and name not in fields and name not in fields.get("extra", ())
 
     def close(self) -> None:
         """Does nothing: `dictConfig` closes every handler that exists, which would end the run."""
@@ -286,6 +260,15 @@ class _Output(Handler):
         # `Handler.handle` is replaced by our own hook, which hides nothing.
         originals.base_handle = originals.default_formatter
         return originals
+
+
+def _with_extras_of(record: logging.LogRecord, shown: logging.LogRecord) -> logging.LogRecord:
+    """Gives `shown` the extras that it lacks, for a program that has declared them all safe."""
+    fields = vars(shown)
+    nested = fields.get("extra")
+    present = _formatting.STANDARD_FIELDS.union(fields, nested if type(nested) is dict else ())
+    fields.update((name, value) for name, value in vars(record).items() if name not in present)
+    return shown
 
 
 def _start(follower: Follower) -> None:

@@ -35,11 +35,40 @@ _remove_times = re.compile(r"(?:\d{4}-\d\d-\d\d[ T])?\d\d:\d\d:\d\d(?:[.,]\d+)?"
 _find_words = re.compile(r"\w{4,}").findall
 
 
-def of_json(given: LogRecord, line: str, scan: Callable[[str], str] | None) -> LogRecord | None:
-    """Returns a record that has only the members of a JSON object, or None for any other line.
+def of_line(given: LogRecord, line: str, handler: Any, scan: Callable[[str], str] | None) -> LogRecord | None:
+    """Returns the record to send in place of a line, or None if the line itself is to be sent.
 
-    `scan` applies the option `redact` to a text.
+    `handler` has made the line, and is None if something else may have masked the record too. `scan`
+    applies the option `redact` to a text.
     """
+    try:
+        shown = _of_json(given, line, scan)
+        return _of_text(given, line, handler, scan) if shown is None and handler is not None else shown
+    except Exception:
+        # The formatter may have left a record that cannot be formatted again, or a value's `repr` fails.
+        return None
+
+
+def of_message(given: LogRecord, scan: Callable[[str], str] | None) -> LogRecord | None:
+    """Like `of_line`, where a plain formatter's line is the message. A JSON object's members join the extras."""
+    members = _members(getattr(given, "message", None))
+    if members is None:
+        return None
+    if scan is not None:
+        members = _scanned(members, scan)
+
+    record = _formatting.copied(given)
+    message = _pop_message(members, None)
+    if message is not None:
+        record.msg, record.args = message, None
+
+    own = vars(record).get("extra", {})
+    vars(record)["extra"] = members | (own if type(own) is dict else {"extra": own})
+    return record
+
+
+def _of_json(given: LogRecord, line: str, scan: Callable[[str], str] | None) -> LogRecord | None:
+    """Returns a record that has only the members of a JSON object, or None for any other line."""
     members = _members(line)
     if members is None:
         return None
@@ -58,25 +87,7 @@ def of_json(given: LogRecord, line: str, scan: Callable[[str], str] | None) -> L
     return record
 
 
-def of_message(given: LogRecord, scan: Callable[[str], str] | None) -> LogRecord | None:
-    """Like `of_json`, where a plain formatter's line is the message. The record keeps its own fields too."""
-    members = _members(getattr(given, "message", None))
-    if members is None:
-        return None
-    if scan is not None:
-        members = _scanned(members, scan)
-
-    record = _formatting.copied(given)
-    message = _pop_message(members, None)
-    if message is not None:
-        record.msg, record.args = message, None
-
-    own = vars(record).get("extra", {})
-    vars(record)["extra"] = members | (own if type(own) is dict else {"extra": own})
-    return record
-
-
-def of_text(given: LogRecord, line: str, handler: Any, scan: Callable[[str], str] | None) -> LogRecord | None:
+def _of_text(given: LogRecord, line: str, handler: Any, scan: Callable[[str], str] | None) -> LogRecord | None:
     """Returns a record without what the line may mask, or None unless the line has the message unchanged."""
     record = _formatting.copied(_events.unpacked(given))
     own_message = record.getMessage()
@@ -101,7 +112,7 @@ def of_text(given: LogRecord, line: str, handler: Any, scan: Callable[[str], str
 
 def _members(line: object) -> dict[str, Any] | None:
     if isinstance(line, str) and line.startswith("{"):
-        with contextlib.suppress(ValueError):
+        with contextlib.suppress(ValueError, RecursionError):
             return dict(json.loads(line))
     return None
 
