@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import sys
 import threading
 from types import FunctionType, MethodType
@@ -51,7 +52,11 @@ def _variables_of(function: FunctionType) -> dict[str, Any]:
     cells = zip(code.co_freevars, function.__closure__ or ())
     defaults = zip(reversed(code.co_varnames[: code.co_argcount]), reversed(function.__defaults__ or ()))
     variables = {**function.__globals__, **dict(defaults), **(function.__kwdefaults__ or {})}
-    return variables | {name: cell.cell_contents for name, cell in cells}
+    for name, cell in cells:
+        # A cell is empty until its variable is assigned.
+        with contextlib.suppress(ValueError):
+            variables[name] = cell.cell_contents
+    return variables
 
 
 def _callees(hook: Any) -> list[object]:
@@ -64,8 +69,8 @@ def _callees(hook: Any) -> list[object]:
     try:
         names = _names_called_with_arguments(function, is_method)
         variables = _variables_of(function) | (vars(hook.__self__) if is_method else {})
-    except (ImportError, TypeError, ValueError):
-        # `dis` is out of reach after `chroot`, the object has no `__dict__`, or a cell is empty.
+    except (ImportError, TypeError):
+        # `dis` is out of reach after `chroot`, or the object has no `__dict__`.
         return []
     return [variables[it] for it in names if it in variables]
 
