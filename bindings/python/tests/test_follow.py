@@ -98,12 +98,11 @@ def test_the_table_of_sent_records_is_bounded(follower, log):
     assert len(texts(follower)) == 1000 and len(logdrive._records.table) < 600
 
 
-def test_it_is_bounded_if_the_records_have_a_context_too(follower, monkeypatch):
-    monkeypatch.setitem(logdrive._creation._readers, "request", lambda: "4711")
+def test_it_is_bounded_if_the_records_have_a_context_too(follower):
     handler = console()
     for _ in range(2000):
         record = logging.makeLogRecord({"name": "shop", "levelno": logging.INFO})
-        logdrive._creation._store(record.relativeCreated)
+        logdrive._creation._store(record, "request", "4711")
         handler.handle(record)
     assert len(logdrive._records.table) < 600
 
