@@ -300,7 +300,7 @@ def _notice_loguru(module: Any) -> None:
     _libraries.watch_loguru(module, _warn)
 
 
-def _arguments_for_worker() -> _workers.Arguments | None:
+def _arguments_for_worker() -> tuple[str, dict[str, Any]] | None:
     """A worker reads the variable itself."""
     current = _observing.follower
     return None if current is None or current is _of_variable else (current._url, current._options)

@@ -16,13 +16,13 @@ if TYPE_CHECKING:
     from typing import Any
 
     # A URL and its options.
-    Arguments = tuple[str, dict[str, Any]]
+    _Arguments = tuple[str, dict[str, Any]]
 
 
 class _Entry:
     """Calls `start` in the worker that unpickles it, with what `current` has returned in the parent."""
 
-    def __init__(self, current: Callable[[], Arguments | None], start: Callable[[str, dict[str, Any]], None]) -> None:
+    def __init__(self, current: Callable[[], _Arguments | None], start: Callable[[str, dict[str, Any]], None]) -> None:
         self.current = current
         self.start = start
 
@@ -36,7 +36,7 @@ class _Entry:
         return _arrive, (self.current, self.start, url, _converted(pickle.dumps, inherited))
 
 
-def pass_on(module: Any, current: Callable[[], Arguments | None], start: Callable[[str, dict[str, Any]], None]) -> None:
+def pass_on(module: Any, current: Callable[[], _Arguments | None], start: Callable[[str, dict[str, Any]], None]) -> None:
     """Has the workers that start from now on call `start`. `module` is `multiprocessing.process`."""
     entry = _Entry(current, start)
     # `_dangling` has the `Process` objects that have made their copy already.
@@ -45,7 +45,7 @@ def pass_on(module: Any, current: Callable[[], Arguments | None], start: Callabl
 
 
 def _arrive(
-    current: Callable[[], Arguments | None], start: Callable[[str, dict[str, Any]], None], url: str | None, options: dict[str, bytes]
+    current: Callable[[], _Arguments | None], start: Callable[[str, dict[str, Any]], None], url: str | None, options: dict[str, bytes]
 ) -> _Entry:
     import pickle
 
