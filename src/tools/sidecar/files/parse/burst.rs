@@ -23,6 +23,9 @@ use crate::tools::sidecar::time::{RawTimestamp, split_digits};
 pub(crate) const PAUSE_MIN: Duration = Duration::from_millis(10);
 /// More lines than this are a program's ordinary output after a warning, and none of them joins it.
 const LINES_MAX: usize = 32;
+/// The start of a line that is compared with another's, and the digits that make it a header.
+const SHAPE_BYTES: usize = 16;
+const SHAPE_DIGITS_MIN: usize = 4;
 /// The labels of the further lines of a PostgreSQL report, each of which has its own header.
 const POSTGRES_DETAILS: [&[u8]; 6] =
     [b"DETAIL", b"HINT", b"CONTEXT", b"STATEMENT", b"QUERY", b"LOCATION"];
@@ -58,6 +61,12 @@ impl Burst {
     ) -> bool {
         let is_late = self.is_late || offset == self.pause;
         self.is_late = is_late && line.is_empty();
+
+        // This settles most lines of a log.
+        if *trace == Trace::Start && has_same_header(record, line) {
+            return is_postgres_detail(record, line);
+        }
+
         // A joined line may have been a plain print, which the next crash has nothing to do with.
         if (is_late || self.count > 0) && is_another_failure(*trace, record, line) {
             return false;
@@ -92,7 +101,6 @@ impl Burst {
 
     /// Returns whether `line`, which has come with `record`, is more of its text.
     fn is_more_text(&self, trace: Trace, record: &[u8], line: &[u8]) -> bool {
-        // The first two settle nearly all lines.
         if has_time(line) || !expects(trace, record, line) {
             return false;
         }
@@ -113,6 +121,21 @@ impl Burst {
     pub(super) fn revised_end(&self) -> Option<usize> {
         (self.count > LINES_MAX).then_some(self.first)
     }
+}
+
+/// Returns whether two lines begin alike but for several digits, as with a time in any format.
+#[inline]
+fn has_same_header(record: &[u8], line: &[u8]) -> bool {
+    let (Some(first), Some(second)) = (record.first_chunk(), line.first_chunk()) else {
+        return false;
+    };
+    let shape =
+        |start: &[u8; SHAPE_BYTES]| start.map(|it| if it.is_ascii_digit() { b'0' } else { it });
+    let digits = first.iter().filter(|byte| byte.is_ascii_digit()).count();
+
+    // Stack frames begin alike too.
+    let is_frame = matches!(line[0], b' ' | b'\t' | b'#');
+    shape(first) == shape(second) && digits >= SHAPE_DIGITS_MIN && !is_frame
 }
 
 /// Returns whether `line` starts a stack trace that has another level than `record`.

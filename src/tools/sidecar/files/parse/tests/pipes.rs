@@ -162,6 +162,7 @@ fn another_event_in_the_burst_stays_apart() {
     }
     assert_burst(&["ERROR a\njava.io.IOException\n\tat a.B.c(B.java:1)", "b: c"]);
     assert_burst(&["WARN a\n  b", "c", "WARN d\n  e\nState: f\n  g\nh"]);
+    assert_burst(&["081109 203615 148 ERROR a\n081109 rows of the message", "081109 203616 222 b"]);
     assert_burst(&["[web] [WARNING] a\n[1, 2]", "[web] b"]);
 }
 
