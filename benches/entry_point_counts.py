@@ -57,10 +57,10 @@ class Case(NamedTuple):
 
 CASES = [
     Case("Text", lambda _, text: text, 5_100),
-    Case("Text in colour", lambda _, text: f"\x1b[2m{text[:20]}\x1b[0m{text[20:]}", 7_000),
-    Case("JSON", as_json, 10_000),
-    Case("logfmt", as_logfmt, 12_000),
-    Case("JSON, one line per write", as_json, 12_700, is_line_by_line=True),
+    Case("Text in colour", lambda _, text: f"\x1b[2m{text[:20]}\x1b[0m{text[20:]}", 8_400),
+    Case("JSON", as_json, 9_500),
+    Case("logfmt", as_logfmt, 11_400),
+    Case("JSON, one line per write", as_json, 12_300, is_line_by_line=True),
 ]
 
 
