@@ -158,7 +158,8 @@ fn fix(error: &toml::de::Error, text: &str) -> String {
         Some((table, _)) if message.contains("map, expected a sequence") => {
             format!("; write [[{table}]]")
         }
-        _ if message.contains("escape") => {
+        // The list of valid keys has that word too.
+        _ if message.contains("escape") && !message.contains("unknown field") => {
             "; use single quotes for a string with backslashes, such as a regex".to_owned()
         }
         _ => nearest_field(message),
