@@ -105,8 +105,8 @@ pub(crate) struct PipeFlags {
     /// progress bar are removed
     #[arg(long, value_name = "FORMAT", default_value = "json", help_heading = PIPE_HEADING)]
     parse: Parse,
-    /// Use each record's own timestamp: auto, none, or a strftime format [default: that of a JSON or
-    /// logfmt line that is parsed]
+    /// Use each record's own timestamp: auto, none, or a strftime format [default: that of a JSON
+    /// or logfmt line that is parsed]
     #[arg(long, value_name = "FORMAT", help_heading = PIPE_HEADING)]
     timestamp: Option<String>,
     /// Time zone of timestamps without a zone: local, utc, a name such as Europe/Paris, or an

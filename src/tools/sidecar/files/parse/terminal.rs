@@ -98,7 +98,7 @@ fn push_without_escapes(mut line: &[u8], out: &mut Vec<u8>) {
 /// for an incomplete sequence, so that no text is taken for a part of one.
 fn sequence_length(text: &[u8]) -> usize {
     let run = |start: usize, last: u8| {
-        start + text[start..].iter().take_while(|byte| (b' '..=last).contains(byte)).count()
+        start + text[start..].iter().take_while(|byte| (b' '..=last).contains(*byte)).count()
     };
     let end = match text {
         // A control sequence, such as a colour.
