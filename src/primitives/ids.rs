@@ -3,6 +3,10 @@
 use std::fmt;
 use std::time::Duration;
 
+/// The first bytes of the ID of a client that `logdrive doctor` has opened. The ID is the only part
+/// of a run's identity that its batches and its ends have in every store.
+const DOCTOR_PREFIX: &[u8] = b"doctor:";
+
 /// The random 128-bit ID of one client in one process. It also names the client's slot.
 ///
 /// A restarted or forked process gets a new ID, so `(instance, record number)` never repeats.
@@ -20,6 +24,18 @@ impl InstanceId {
             return None;
         }
         u128::from_str_radix(text, 16).ok().map(|value| Self(value.to_be_bytes()))
+    }
+
+    /// Turns a random ID into that of a client of `logdrive doctor`.
+    pub(crate) fn for_doctor(mut self) -> Self {
+        self.0[..DOCTOR_PREFIX.len()].copy_from_slice(DOCTOR_PREFIX);
+        self
+    }
+
+    /// Returns whether `logdrive doctor` has opened this client, which is then no service.
+    #[cfg(feature = "receiver")]
+    pub(crate) fn is_of_doctor(self) -> bool {
+        self.0.starts_with(DOCTOR_PREFIX)
     }
 }
 

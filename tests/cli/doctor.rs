@@ -1,10 +1,14 @@
 //! `logdrive doctor` against servers that accept connections but would not store records.
 
 use std::net::{SocketAddr, TcpListener};
+use std::process::Command;
+
+use serde_json::Value;
 
 use crate::support::endpoint::Endpoint;
-use crate::support::test_env::TestEnv;
-use crate::support::{ReceiverProcess, logdrive, reserved_address};
+use crate::support::process::Running;
+use crate::support::test_env::{TestEnv, cat_lines};
+use crate::support::{ReceiverProcess, logdrive, reserved_address, wait};
 
 /// Asserts the exit code and a part of the output, and that no file remains.
 fn check(scheme: &str, hosts: &[SocketAddr], arguments: &[&str], code: i32, expected: &str) {
@@ -93,4 +97,51 @@ fn a_host_that_rejects_an_empty_request_gets_its_own_test_record() {
     let hosts = [good.address, strict.address];
     check("http", &hosts, &["--send", "--set=codec=none"], 0, "was acknowledged");
     check("http", &[good.address, bad.address], &["--send", "--within=1s"], 1, "BAD");
+}
+
+#[test]
+fn a_test_record_changes_no_verdict_and_adds_no_run() {
+    // Without `watermarks.topic`, a Kafka client tells neither its name nor its end.
+    for scheme in ["receivers", "kafka"] {
+        let env = TestEnv::new();
+        let dir = env.receiver_dir(0);
+        let receiver = ReceiverProcess::start(&dir, &[]);
+        let verify = || {
+            let output = logdrive(&["verify", "--strict", "--json", dir.to_str().unwrap()]);
+            let result: Value = serde_json::from_slice(&output.stdout).unwrap();
+            ["verdict", "instances", "records"].map(|field| result[field].clone())
+        };
+        let url = env.url_with_scheme(scheme, &[receiver.address], "");
+        let send =
+            || assert!(logdrive(&["doctor", "--send", "--within=1m", &url]).status.success());
+
+        send();
+        assert_eq!(verify()[0], "empty", "{scheme}");
+
+        let shop = env.client(&[receiver.address], "name=shop");
+        shop.info("order");
+        shop.close(wait::TIMEOUT).unwrap();
+        let before = verify();
+        assert_eq!(before[0], "complete", "{scheme}");
+
+        send();
+        assert_eq!(verify(), before, "{scheme}");
+        assert_eq!(cat_lines(std::slice::from_ref(&dir)).len(), 3, "{scheme}");
+    }
+}
+
+#[test]
+fn top_has_no_row_for_a_test_record_that_waits() {
+    let env = TestEnv::new();
+    let url = env.url(&[reserved_address()], "");
+    let mut doctor = Command::new(env!("CARGO_BIN_EXE_logdrive"));
+    let _doctor = Running::start(doctor.args(["doctor", "--send", "--within=1m", &url]));
+    let rings = env.ring_dir();
+    let rings = rings.to_str().unwrap();
+    wait::until("it is spooled", || !logdrive(&["spool", rings, "--records"]).stdout.is_empty());
+
+    let output = logdrive(&["top", "--json", "--dir", rings]);
+
+    let shown: Value = serde_json::from_slice(&output.stdout).unwrap();
+    assert_eq!(shown["processes"], serde_json::json!([]));
 }

@@ -57,6 +57,8 @@ pub(crate) struct SlotDirs {
     /// The pairs of a ring root and a spool root that a [`Fallback`], or the lack of one, may have
     /// given to other runs. Empty without `state.dir`.
     alternatives: Vec<(PathBuf, PathBuf)>,
+    /// Whether new slots belong to `logdrive doctor`.
+    is_of_doctor: bool,
 }
 
 impl SlotDirs {
@@ -77,6 +79,7 @@ impl SlotDirs {
             notes: Notes::default(),
             former_names: Vec::new(),
             alternatives: Vec::new(),
+            is_of_doctor: false,
         }
     }
 
@@ -86,6 +89,7 @@ impl SlotDirs {
         let ring_dir = ring_dir_of(settings);
         let mut slot_dirs = Self::new(ring_dir, spool_dir, &settings.client.name);
         slot_dirs.client = settings.role.as_ref().map(|role| role.client.clone());
+        slot_dirs.is_of_doctor = settings.client.is_of_doctor;
 
         slot_dirs.searcher.service =
             (!settings.client.is_temporary).then(|| settings.service.clone());
@@ -276,7 +280,7 @@ impl SlotDirs {
 
     fn create_for(&self, destination: Option<&Destination>) -> Result<Slot, SlotError> {
         for _ in 1..CREATE_TRIES_MAX {
-            let (slot, was_disturbed) = self.try_create(random_instance()?, destination);
+            let (slot, was_disturbed) = self.try_create(self.new_instance()?, destination);
             if was_disturbed {
                 slot.discard();
                 continue;
@@ -291,8 +295,13 @@ impl SlotDirs {
 
         // A persistent `NotFound` is not caused by a race: the path is unusable, like one under
         // /proc.
-        let (slot, _was_disturbed) = self.try_create(random_instance()?, destination);
+        let (slot, _was_disturbed) = self.try_create(self.new_instance()?, destination);
         Ok(slot)
+    }
+
+    fn new_instance(&self) -> Result<InstanceId, SlotError> {
+        let random = random_instance()?;
+        Ok(if self.is_of_doctor { random.for_doctor() } else { random })
     }
 
     /// Returns whether the destination's slots must survive a power failure.

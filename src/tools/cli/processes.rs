@@ -150,7 +150,8 @@ impl Processes {
         self.roots =
             finder.ring_roots().filter_map(|root| Some((root_id(root)?, root.clone()))).collect();
 
-        let slots = finder.slots();
+        let mut slots = finder.slots();
+        slots.retain(|slot| !slot.instance.is_of_doctor());
         let processes: Vec<Process> = slots.iter().map(|slot| self.process(slot)).collect();
 
         let listed: BTreeSet<InstanceId> = processes.iter().map(|one| one.instance).collect();

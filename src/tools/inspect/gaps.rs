@@ -179,6 +179,10 @@ impl Numbers {
         let expired = Expired::read(dirs, self.omitted_before.unwrap_or(i64::MIN))?;
         let mut gaps = Vec::new();
         for (instance, Seen { origin, stretches }) in &self.instances {
+            if instance.is_of_doctor() {
+                continue;
+            }
+
             // A search that ends at some time has not read the last records.
             let is_read_to_end = *times.end() == i64::MAX;
             let told = if is_read_to_end { self.ends.get(instance) } else { None };

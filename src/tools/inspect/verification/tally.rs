@@ -126,7 +126,9 @@ impl Tally {
     }
 
     fn instance(&mut self, instance: InstanceId) -> Option<&mut InstanceTally> {
-        if self.is_frozen {
+        if instance.is_of_doctor() {
+            None
+        } else if self.is_frozen {
             self.instances.get_mut(&instance).map(Box::as_mut)
         } else {
             Some(self.instances.entry(instance).or_default())
@@ -153,9 +155,11 @@ impl Tally {
     ) -> Result<(), SurveyError> {
         let mut scratch = std::mem::take(&mut self.scratch);
         let mut foreign_records = 0;
+        let mut test_records = 0;
         self.spans.clear();
         survey::walk(header, survey::uncompressed(header, body, &mut scratch)?, |record| {
             match record.run.owner {
+                Owner::Ours { instance, .. } if instance.is_of_doctor() => test_records += 1,
                 Owner::Ours { instance, first_record } => {
                     let number = first_record.saturating_add(record.run.count.into());
                     self.add_record(record.view, instance, number);
@@ -164,6 +168,11 @@ impl Tally {
             }
         })?;
         self.scratch = scratch;
+
+        // A store with only a test record is empty, and not complete.
+        if test_records > 0 && test_records == header.record_count {
+            return Ok(());
+        }
 
         let bytes = (HEADER_BYTES + header.body_bytes()) as u64;
         let mut totals = Totals { batches: 1, bytes, ..Totals::default() };

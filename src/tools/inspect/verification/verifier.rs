@@ -207,6 +207,11 @@ impl<'a> Verifier<'a> {
         let counts_watermarks = !self.tally.period().is_all_time() || self.status.store.is_kafka();
 
         self.source.read_ends(ends_ms, &mut |end, relevance| {
+            // Its arrival must neither begin nor interrupt an outage.
+            if end.instance.is_of_doctor() {
+                return;
+            }
+
             self.tally.arrivals.add(end);
             // What expires later has been counted by then.
             if self.wanted.is_none() {

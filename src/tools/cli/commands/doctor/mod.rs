@@ -200,7 +200,7 @@ fn check_client(
     let nonce = getrandom::u64().map_err(|error| error.to_string())?;
     config.rename(&format!("{CLIENT_PREFIX}{nonce:016x}"))?;
     config.set("level", "trace")?;
-    config.make_temporary();
+    config.make_temporary_for_doctor();
 
     // A client connects as soon as it starts. Without a URL, it gets a listener of ours.
     let sink = if arguments.url.is_none() { Some(TcpListener::bind("127.0.0.1:0")?) } else { None };
