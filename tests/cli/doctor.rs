@@ -1,7 +1,7 @@
 //! `logdrive doctor` against servers that accept connections but would not store records.
 
 use std::net::{SocketAddr, TcpListener};
-use std::process::Command;
+use std::process::{Command, Output};
 
 use serde_json::Value;
 
@@ -144,4 +144,48 @@ fn top_has_no_row_for_a_test_record_that_waits() {
 
     let shown: Value = serde_json::from_slice(&output.stdout).unwrap();
     assert_eq!(shown["processes"], serde_json::json!([]));
+}
+
+/// Runs `doctor` with only these `variables`, and with the rings of `env`.
+fn doctor_with(env: &TestEnv, variables: &[(&str, &str)], arguments: &[&str]) -> Output {
+    let mut doctor = Command::new(env!("CARGO_BIN_EXE_logdrive"));
+    doctor.env_clear().envs(variables.iter().copied()).env("LOGDRIVE_RING_DIR", env.ring_dir());
+    doctor.arg("doctor").args(arguments).output().unwrap()
+}
+
+#[test]
+fn send_reaches_each_destination_of_the_variables() {
+    let env = TestEnv::new();
+    let dirs = [env.receiver_dir(0), env.receiver_dir(1)];
+    let receivers = dirs.each_ref().map(|dir| ReceiverProcess::start(dir, &[]));
+    let [main, audit] = receivers.each_ref().map(|it| format!("receivers://{}/app", it.address));
+    let variables = [
+        ("LOGDRIVE_URL", main.as_str()),
+        ("LOGDRIVE_TOPIC", "orders"),
+        ("LOGDRIVE_DESTINATION_AUDIT", &audit),
+    ];
+
+    let output = doctor_with(&env, &variables, &["--send", "--within=1m"]);
+
+    assert!(output.status.success(), "{output:?}");
+    assert_eq!(cat_lines(&dirs[..1]), [b"logdrive doctor: test record"]);
+    assert_eq!(cat_lines(&dirs[1..]), [b"logdrive doctor: test record"]);
+    assert!(dirs[0].join("orders-0").exists(), "as in a client, a variable overrides the URL");
+}
+
+#[test]
+fn send_uses_the_endpoint_of_open_telemetry_unless_that_is_disabled() {
+    let env = TestEnv::new();
+    let server = Endpoint::start(|_| (200, String::new()));
+    let endpoint = format!("http://{}", server.address);
+    let variables = [("OTEL_EXPORTER_OTLP_ENDPOINT", &*endpoint), ("OTEL_SDK_DISABLED", "true")];
+
+    let disabled = doctor_with(&env, &variables, &["--send"]);
+    assert_eq!(disabled.status.code(), Some(2), "{disabled:?}");
+    assert!(String::from_utf8_lossy(&disabled.stderr).contains("set LOGDRIVE_URL"));
+    assert_eq!(server.requests(), [""; 0]);
+
+    let enabled = doctor_with(&env, &variables[..1], &["--send", "--within=1m"]);
+    assert!(String::from_utf8_lossy(&enabled.stdout).contains("was acknowledged"), "{enabled:?}");
+    assert!(!server.requests().is_empty());
 }

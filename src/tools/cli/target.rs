@@ -116,6 +116,16 @@ impl Target {
     }
 }
 
+/// Returns the configuration that an application gets from the variables, with the values of
+/// `--set`, or `None` if it has no destination. Unlike with a [`Target`], the variable of an option
+/// overrides the URL. The result has yet to be passed to [`prepare`].
+pub(crate) fn of_environment(set: &[String]) -> Result<Option<Config>, Box<dyn Error>> {
+    let mut config = Config::new();
+    config.load_environment(std::env::vars_os())?;
+    set_all(&mut config, set)?;
+    Ok(config.has_destination().then_some(config))
+}
+
 /// Applies the values of `--set`.
 pub(crate) fn set_all(config: &mut Config, pairs: &[String]) -> Result<(), Box<dyn Error>> {
     for pair in pairs {

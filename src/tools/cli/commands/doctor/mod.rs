@@ -33,7 +33,7 @@ use crate::sys::process;
 use crate::sys::time::wall_clock;
 
 use crate::tools::cli::processes::Processes;
-use crate::tools::cli::target::{Defaults, Target};
+use crate::tools::cli::target::{self, Defaults, Target};
 use crate::tools::cli::{Outcome, delivery};
 use crate::tools::stdio;
 
@@ -52,22 +52,25 @@ const MEBIBYTE: u64 = 1 << 20;
 
 /// Check this host and a destination for problems that prevent delivery.
 ///
-/// Checks the clock and the ring and spool directories. With a URL, also makes an authenticated
-/// request to every server, including standbys and advertised brokers. Stores nothing there without
-/// --send, and leaves no files behind. Suggests fixes for common failures.
+/// Checks the clock and the ring and spool directories. With a URL or --send, also makes an
+/// authenticated request to every server, including standbys and advertised brokers. Stores nothing
+/// there without --send, and leaves no files behind. Suggests fixes for common failures.
 ///
 /// Also lists the problems of the processes on this host, as `top` shows them; with a URL, of those
 /// that send there. One that cannot deliver there fails the check.
 ///
 /// Exits with 1 if a check fails.
 #[derive(clap::Args)]
-#[command(after_help = "Example:
+#[command(after_help = "Examples:
+  logdrive doctor --send
   logdrive doctor kafka://broker:9092/app --send")]
 pub(crate) struct Arguments {
     /// Destination URL, with the options that the application uses.
     url: Option<String>,
-    /// Send a test record and wait for its acknowledgement, to check write permission.
-    #[arg(long, requires = "url")]
+    /// Send a test record and wait for its acknowledgement, to check write permission. Without a
+    /// URL, the destinations are those that an application finds in its variables, such as
+    /// LOGDRIVE_URL.
+    #[arg(long)]
     send: bool,
     /// Set a client option. May be repeated.
     #[arg(long = "set", value_name = "NAME=VALUE")]
@@ -76,6 +79,22 @@ pub(crate) struct Arguments {
     #[arg(long, value_name = "DURATION", default_value = "10s",
           value_parser = delivery::parse_duration)]
     within: Duration,
+}
+
+impl Arguments {
+    fn checks_servers(&self) -> bool {
+        self.url.is_some() || self.send
+    }
+
+    fn config(&self) -> Result<Config, Box<dyn Error>> {
+        if self.send && self.url.is_none() {
+            let config = target::of_environment(&self.set)?;
+            return Ok(config.ok_or("--send has no destination; pass a URL, or set LOGDRIVE_URL")?);
+        }
+
+        let url = self.url.clone().unwrap_or(NOWHERE.to_owned());
+        Target::new(url, self.set.clone()).config_with_destinations(&DEFAULTS, None)
+    }
 }
 
 /// The results of the checks, in order.
@@ -115,9 +134,8 @@ impl Findings {
 }
 
 pub(crate) fn run(arguments: &Arguments) -> Result<Outcome, Box<dyn Error>> {
-    let url = arguments.url.clone();
-    let target = Target::new(url.unwrap_or(NOWHERE.to_owned()), arguments.set.clone());
-    let config = target.config_with_destinations(&DEFAULTS, None)?;
+    let config = arguments.config()?;
+    config.check()?;
 
     let mut findings = Findings::default();
     check_clock(&mut findings);
@@ -125,10 +143,12 @@ pub(crate) fn run(arguments: &Arguments) -> Result<Outcome, Box<dyn Error>> {
     let mut is_stopping = None;
     let additional = config.additional_destinations()?;
     let main = (if additional.is_empty() { "" } else { "main" }, config.main_destination());
-    for (name, config) in [main].into_iter().chain(additional) {
+    for (name, mut config) in [main].into_iter().chain(additional) {
         if !name.is_empty() {
             findings.text.push_str(&format!("\ndestination {name}\n"));
         }
+        // Before they are split, this would remove the destinations of the environment.
+        target::prepare(&mut config)?;
         findings.append(check_destination(config, arguments, &mut is_stopping)?);
     }
 
@@ -149,7 +169,7 @@ fn check_destination(
     check_locks(&mut findings, &settings);
     if let Some(place) = &settings.local.place {
         local::check(&mut findings, place);
-    } else if arguments.url.is_some() {
+    } else if arguments.checks_servers() {
         describe_request(&mut findings, &settings);
         let check = Check { settings: &settings, timeout: arguments.within, sends: arguments.send };
         if let Err(error) = check.run(&mut findings) {
@@ -163,7 +183,7 @@ fn check_destination(
         }
     }
 
-    check_processes(&mut findings, &settings, arguments.url.is_some());
+    check_processes(&mut findings, &settings, arguments.checks_servers());
 
     let configs = if findings.doubted.is_empty() {
         vec![Ok(config)]
@@ -203,7 +223,8 @@ fn check_client(
     config.make_temporary_for_doctor();
 
     // A client connects as soon as it starts. Without a URL, it gets a listener of ours.
-    let sink = if arguments.url.is_none() { Some(TcpListener::bind("127.0.0.1:0")?) } else { None };
+    let sink = (!arguments.checks_servers()).then(|| TcpListener::bind("127.0.0.1:0"));
+    let sink = sink.transpose()?;
     if let Some(sink) = &sink {
         config.set("url", &format!("receivers://{}/doctor", sink.local_addr()?))?;
     }
