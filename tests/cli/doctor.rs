@@ -189,3 +189,21 @@ fn send_uses_the_endpoint_of_open_telemetry_unless_that_is_disabled() {
     assert!(String::from_utf8_lossy(&enabled.stdout).contains("was acknowledged"), "{enabled:?}");
     assert!(!server.requests().is_empty());
 }
+
+#[test]
+fn without_arguments_a_dead_server_passes_with_a_note_that_it_was_not_checked() {
+    let env = TestEnv::new();
+    let url = format!("receivers://{}/app", reserved_address());
+    let variables = [("LOGDRIVE_URL", url.as_str())];
+
+    for (variables, advice) in [(&variables[..], "add --send"), (&[], "pass the application's")] {
+        let output = doctor_with(&env, variables, &[]);
+        let note = format!("note  no server was checked; {advice}");
+        assert!(output.status.success(), "{output:?}");
+        assert!(String::from_utf8_lossy(&output.stdout).contains(&note), "{output:?}");
+    }
+
+    let sent = doctor_with(&env, &variables, &["--send", "--within=300ms"]);
+    assert_eq!(sent.status.code(), Some(1), "{sent:?}");
+    assert!(!String::from_utf8_lossy(&sent.stdout).contains("no server was checked"));
+}

@@ -152,8 +152,20 @@ pub(crate) fn run(arguments: &Arguments) -> Result<Outcome, Box<dyn Error>> {
         findings.append(check_destination(config, arguments, &mut is_stopping)?);
     }
 
+    if !arguments.checks_servers() {
+        findings.note(how_to_check_servers());
+    }
+
     stdio::print(&findings.text)?;
     Ok(if findings.is_ill { Outcome::Bad } else { Outcome::Good })
+}
+
+fn how_to_check_servers() -> &'static str {
+    if matches!(target::of_environment(&[]), Ok(Some(_))) {
+        "no server was checked; add --send to check the destination that the variables name"
+    } else {
+        "no server was checked; pass the application's URL, or set LOGDRIVE_URL and add --send"
+    }
 }
 
 fn check_destination(
