@@ -31,8 +31,8 @@ use crate::tools::inspect::timeline::Selector;
 
 #[derive(clap::Args)]
 pub(crate) struct Filter {
-    /// Start time: 02:00 (most recent, local time), "2026-12-23 02:00", 2026-12-23T02:00:00Z, or a
-    /// duration ago such as 10m or 2d.
+    /// Start time: 02:00 (most recent, local time), 02:00Z (UTC), "2026-12-23 02:00",
+    /// 2026-12-23T02:00:00Z, or a duration ago such as 10m or 2d.
     #[arg(long, value_name = "TIME", value_parser = When::parse)]
     since: Option<When>,
     /// End time. A time without a date means its first occurrence after --since.

@@ -9,23 +9,32 @@ use jiff::tz::TimeZone;
 
 use crate::config;
 
-/// The accepted formats of a date with a time.
+/// The accepted formats of a date with a time. The fraction of a second is optional.
 const DAY_TIMES: [&str; 4] =
-    ["%Y-%m-%d %H:%M", "%Y-%m-%d %H:%M:%S", "%Y-%m-%dT%H:%M", "%Y-%m-%dT%H:%M:%S"];
+    ["%Y-%m-%d %H:%M", "%Y-%m-%d %H:%M:%S%.f", "%Y-%m-%dT%H:%M", "%Y-%m-%dT%H:%M:%S%.f"];
 const DAY: &str = "%Y-%m-%d";
-const TIMES: [&str; 2] = ["%H:%M", "%H:%M:%S"];
+const TIMES: [&str; 2] = ["%H:%M", "%H:%M:%S%.f"];
+/// How records and the status page mark a time as UTC.
+const UTC_SUFFIXES: [&str; 2] = ["Z", " UTC"];
 
 /// A value of `--since` or `--until`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum When {
-    /// A local time of day without a date.
-    Clock(Time),
-    /// A local date and time.
-    Day(DateTime),
+    /// A time of day without a date.
+    Clock(Time, Reference),
+    /// A date and time.
+    Day(DateTime, Reference),
     /// An instant in Unix milliseconds.
     At(i64),
     /// A duration before now.
     Ago(Duration),
+}
+
+/// The time zone in which a date or a time of day is meant.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Reference {
+    Local,
+    Utc,
 }
 
 impl When {
@@ -36,15 +45,21 @@ impl When {
         if let Some(ago) = config::parse_duration(text) {
             return Ok(Self::Ago(ago));
         }
-        if let Some(local) = DAY_TIMES.iter().find_map(|form| DateTime::strptime(form, text).ok()) {
-            return Ok(Self::Day(local));
+
+        let in_utc = UTC_SUFFIXES.iter().find_map(|suffix| text.strip_suffix(suffix));
+        let reference = if in_utc.is_some() { Reference::Utc } else { Reference::Local };
+        // Python's `logging` and Log4j write a comma before the milliseconds.
+        let civil = &in_utc.unwrap_or(text).replace(',', ".");
+
+        if let Some(at) = DAY_TIMES.iter().find_map(|form| DateTime::strptime(form, civil).ok()) {
+            return Ok(Self::Day(at, reference));
         }
-        if let Ok(day) = Date::strptime(DAY, text) {
-            return Ok(Self::Day(day.into()));
+        if let Ok(day) = Date::strptime(DAY, civil) {
+            return Ok(Self::Day(day.into(), reference));
         }
 
-        let time = TIMES.iter().find_map(|form| Time::strptime(form, text).ok());
-        time.map(Self::Clock).ok_or_else(|| {
+        let time = TIMES.iter().find_map(|form| Time::strptime(form, civil).ok());
+        time.map(|time| Self::Clock(time, reference)).ok_or_else(|| {
             format!(
                 "`{text}`: expected 02:00, \"2026-12-23 02:00\", 2026-12-23T02:00:00Z, 10m or 2d"
             )
@@ -53,13 +68,18 @@ impl When {
 
     /// Converts to Unix milliseconds. A time without a date means its first occurrence from
     /// `from_ms` on or, without that, its last one before `now_ms`.
-    fn resolve(self, now_ms: i64, from_ms: Option<i64>, zone: &TimeZone) -> i64 {
-        let millis = |local| zone.to_timestamp(local).map_or(now_ms, |at| at.as_millisecond());
+    fn resolve(self, now_ms: i64, from_ms: Option<i64>, local: &TimeZone) -> i64 {
+        let zone = match self {
+            Self::Clock(_, Reference::Utc) | Self::Day(_, Reference::Utc) => TimeZone::UTC,
+            Self::Clock(..) | Self::Day(..) | Self::At(_) | Self::Ago(_) => local.clone(),
+        };
+
+        let millis = |civil| zone.to_timestamp(civil).map_or(now_ms, |at| at.as_millisecond());
         match self {
             Self::At(at) => at,
             Self::Ago(ago) => now_ms - i64::try_from(ago.as_millis()).unwrap_or(now_ms),
-            Self::Day(local) => millis(local),
-            Self::Clock(time) => {
+            Self::Day(civil, _) => millis(civil),
+            Self::Clock(time, _) => {
                 let Ok(anchor) = Timestamp::from_millisecond(from_ms.unwrap_or(now_ms)) else {
                     return now_ms;
                 };
@@ -123,5 +143,27 @@ mod tests {
         assert_eq!(resolved("", "03:00"), i64::MIN..=utc("2026-12-22T02:00:00Z"));
         assert_eq!(resolved("", ""), i64::MIN..=i64::MAX);
         assert!(When::parse("yesterday").unwrap_err().contains("02:00"));
+    }
+
+    #[test]
+    fn a_time_can_be_copied_from_our_output_and_from_python() {
+        let zone = TimeZone::posix("CET-1").unwrap();
+        // It is already the next day in that zone.
+        let now = "2026-12-22T23:45:00Z".parse::<Timestamp>().unwrap().as_millisecond();
+        for (given, expected) in [
+            ("2026-12-22T23:30:45.807Z", "23:30:45.807"),
+            ("2026-12-22T23:30:45.807000001Z", "23:30:45.807"),
+            ("2026-12-23T05:00:45.807+05:30", "23:30:45.807"),
+            ("2026-12-22 23:30:45 UTC", "23:30:45"),
+            ("23:30:45.807Z", "23:30:45.807"),
+            ("23:30Z", "23:30:00"),
+            ("2026-12-23 00:30:45,807", "23:30:45.807"),
+            ("2026-12-23T00:30:45.807", "23:30:45.807"),
+            ("00:30:45,807", "23:30:45.807"),
+        ] {
+            let since = When::parse(given).unwrap();
+            let expected: Timestamp = format!("2026-12-22T{expected}Z").parse().unwrap();
+            assert_eq!(since.resolve(now, None, &zone), expected.as_millisecond(), "{given}");
+        }
     }
 }
