@@ -23,6 +23,7 @@ mod losses;
 mod messages;
 mod monitoring;
 mod periods;
+mod reading;
 mod receiver;
 mod relay;
 mod remote;

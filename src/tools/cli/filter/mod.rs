@@ -46,9 +46,9 @@ pub(crate) struct Filter {
     host: Option<String>,
     /// Only print records of clients with this "name" option. Records that a sidecar has collected
     /// have the sidecar's name. In Kafka, it is the record's service, which record.origin=true
-    /// adds.
-    #[arg(long)]
-    name: Option<String>,
+    /// adds. If repeated, any may match.
+    #[arg(long = "name", value_name = "NAME")]
+    names: Vec<String>,
     /// Only print records whose message contains TEXT (not a regular expression).
     #[arg(long, value_name = "TEXT")]
     grep: Option<String>,
@@ -80,8 +80,10 @@ impl Filter {
         let search = search.transpose()?;
         let attributes: Vec<_> =
             self.attributes.iter().map(|(name, value)| Attribute::new(name, value)).collect();
-        let texts = [&self.grep, &self.host, &self.name].into_iter().flatten();
-        let has_text = search.is_some() || texts.clone().count() > 0;
+        // Of several names, none is in every selected record.
+        let only_name = self.names.first().filter(|_| self.names.len() == 1);
+        let texts = self.grep.iter().chain(&self.host).chain(only_name);
+        let has_text = search.is_some() || self.grep.is_some() || self.needs_origin();
         if self.level.is_none() && attributes.is_empty() && !has_text {
             return Ok(None);
         }
@@ -100,7 +102,7 @@ impl Filter {
             level: self.level,
             host: self.host.clone(),
             own_host: self.host.as_ref().map(|host| Attribute::new("host", host)),
-            name: self.name.clone(),
+            names: self.names.clone(),
             text: self.grep.as_ref().map(|text| Finder::new(text).into_owned()),
             attributes,
             needles,
@@ -115,16 +117,13 @@ impl Filter {
 
     /// Returns whether `--name` or `--host` is given.
     pub(crate) fn needs_origin(&self) -> bool {
-        self.name.is_some() || self.host.is_some()
+        !self.names.is_empty() || self.host.is_some()
     }
 
     /// Returns whether `--name` and `--host` allow the records of `origin`.
     pub(crate) fn allows(&self, origin: Option<Origin<'_>>) -> bool {
-        let is_equal = |wanted: Option<&String>, found: Option<&[u8]>| {
-            wanted.is_none_or(|wanted| found == Some(wanted.as_bytes()))
-        };
-        is_equal(self.name.as_ref(), origin.map(Origin::name))
-            && is_equal(self.host.as_ref(), origin.map(Origin::host))
+        is_wanted(&self.names, origin.map(Origin::name))
+            && is_wanted(self.host.as_slice(), origin.map(Origin::host))
     }
 
     /// Returns advice for a search that has found nothing, if a filter is easy to misunderstand.
@@ -150,7 +149,7 @@ struct Conditions {
     host: Option<String>,
     /// `host` as an attribute, for records that another host has collected.
     own_host: Option<Attribute>,
-    name: Option<String>,
+    names: Vec<String>,
     text: Option<Finder<'static>>,
     attributes: Vec<Attribute>,
     /// Each of these is in a selected record or in its origin.
@@ -168,18 +167,17 @@ impl Matcher {
     /// Returns whether `record`, which came from `origin`, passes the filters.
     #[inline]
     pub(crate) fn matches(&mut self, record: &RecordView<'_>, origin: Option<Origin<'_>>) -> bool {
-        let Conditions { level, name, .. } = &*self.conditions;
+        let Conditions { level, names, .. } = &*self.conditions;
         let has_level = |least| severity(record).is_some_and(|severity| severity >= least);
-        let has_name = |name: &String| origin.is_none_or(|it| it.name() == name.as_bytes());
         // This decodes the record, so it follows the cheaper tests.
-        let has_service = |name: &String| {
-            origin.is_some() || RecordOrigin::of(record).service() == Some(name.as_bytes())
+        let has_service = |names: &[String]| {
+            names.is_empty() || is_wanted(names, RecordOrigin::of(record).service())
         };
 
         level.is_none_or(has_level)
-            && name.as_ref().is_none_or(has_name)
+            && origin.is_none_or(|origin| names.is_empty() || is_wanted(names, Some(origin.name())))
             && self.matches_contents(record, origin)
-            && self.conditions.name.as_ref().is_none_or(has_service)
+            && (origin.is_some() || has_service(&self.conditions.names))
             && self.search.as_mut().is_none_or(|search| search.matches(record, &mut self.decoder))
     }
 
@@ -236,6 +234,11 @@ impl Selector for Matcher {
         let conditions = Arc::clone(&self.conditions);
         Box::new(Self { conditions, search: self.search.clone(), decoder: Decoder::default() })
     }
+}
+
+/// Returns whether `found` is one of the values of a flag, or that flag was not given.
+fn is_wanted(values: &[String], found: Option<&[u8]>) -> bool {
+    values.is_empty() || values.iter().any(|value| found == Some(value.as_bytes()))
 }
 
 fn parse_pair(text: &str) -> Result<(String, String), String> {

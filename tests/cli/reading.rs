@@ -1,0 +1,69 @@
+//! `logdrive cat` as a person uses it: narrowing a search, and reading the answer on a terminal.
+
+use std::process::Command;
+
+use logdrive::Severity;
+
+use crate::support::test_env::TestEnv;
+use crate::support::{ReceiverProcess, wait};
+
+/// A receiver, and the records that a test has sent to it.
+struct Store {
+    env: TestEnv,
+    receiver: ReceiverProcess,
+}
+
+impl Store {
+    fn new() -> Self {
+        let env = TestEnv::new();
+        let receiver = ReceiverProcess::start(&env.receiver_dir(0), &[]);
+        Self { env, receiver }
+    }
+
+    /// Has one record from each of three services, which send with `scheme`.
+    fn of_services(scheme: &str) -> Self {
+        let store = Self::new();
+        for (name, text) in [("shop", "GET /health"), ("payments", "paid"), ("mail", "sent")] {
+            let options = format!("name={name}&record.origin=true");
+            store.log(scheme, &options, text, &[("user", name.as_bytes())]);
+        }
+        store
+    }
+
+    fn log(&self, scheme: &str, options: &str, text: &str, attributes: &[(&str, &[u8])]) {
+        let url = self.env.url_with_scheme(scheme, &[self.receiver.address], options);
+        let client = logdrive::Client::open(&url).unwrap();
+        client.log_with(Severity::Error, text, attributes).unwrap();
+        client.close(wait::TIMEOUT).unwrap();
+    }
+
+    fn cat(&self, arguments: &[&str]) -> Command {
+        let mut cat = cat();
+        cat.arg(self.env.receiver_dir(0)).args(arguments);
+        cat
+    }
+}
+
+/// Returns the command, without the variables of whoever runs the test.
+fn cat() -> Command {
+    let mut cat = Command::new(env!("CARGO_BIN_EXE_logdrive"));
+    cat.env_clear().env("TERM", "xterm").arg("cat");
+    cat
+}
+
+#[track_caller]
+fn in_pipe(command: &mut Command) -> String {
+    let output = command.output().unwrap();
+    assert!(output.status.success() && output.stderr.is_empty(), "{output:?}");
+    String::from_utf8(output.stdout).unwrap()
+}
+
+#[test]
+fn a_record_may_have_any_of_several_names() {
+    // A batch for Kafka has no origin, so the name is that in the record.
+    for scheme in ["receivers", "kafka"] {
+        let store = Store::of_services(scheme);
+        let found = in_pipe(&mut store.cat(&["--name", "mail", "--name", "payments"]));
+        assert_eq!(found, "paid\nsent\n", "{scheme}");
+    }
+}
