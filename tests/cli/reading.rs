@@ -67,3 +67,22 @@ fn a_record_may_have_any_of_several_names() {
         assert_eq!(found, "paid\nsent\n", "{scheme}");
     }
 }
+
+#[test]
+fn exclude_leaves_out_what_search_would_find() {
+    let store = Store::of_services("receivers");
+    for (arguments, expected) in [
+        (&["--exclude", "^GET /h"][..], "paid\nsent\n"),
+        (&["--exclude", "get"], "GET /health\npaid\nsent\n"),
+        (&["--exclude", "get", "-i"], "paid\nsent\n"),
+        (&["--exclude", "GET", "--exclude", "user=mail"], "paid\n"),
+        (&["--exclude", "sent", "-n", "1"], "paid\n"),
+        (&["--exclude", "sent", "--search", "paid|sent", "--format", "text"], "paid\n"),
+    ] {
+        assert_eq!(in_pipe(&mut store.cat(arguments)), expected, "{arguments:?}");
+    }
+
+    let invalid = store.cat(&["--exclude", "("]).output().unwrap();
+    assert_eq!(invalid.status.code(), Some(2));
+    assert!(invalid.stderr.starts_with(b"logdrive: --exclude: "), "{invalid:?}");
+}

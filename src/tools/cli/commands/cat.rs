@@ -64,6 +64,7 @@ const INTERVALS_PER_GAP_CHECK: u64 = 100;
   logdrive cat logs --since 10m --level warn
   logdrive cat logs --name shop --origin -n 20
   logdrive cat logs --search 'timeout|KeyError' -i
+  logdrive cat logs --name shop --name payments --exclude 'GET /health'
   logdrive cat logs --follow --where order=4711
   logdrive cat receivers://logs1:9092,logs2:9092/app --since 10m
   logdrive cat kafka://broker:9092/app --since 10m")]

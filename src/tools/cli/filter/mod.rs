@@ -30,6 +30,7 @@ use crate::tools::inspect::survey::WalkedRecord;
 use crate::tools::inspect::timeline::Selector;
 
 #[derive(clap::Args)]
+#[command(group(clap::ArgGroup::new("expressions").multiple(true)))]
 pub(crate) struct Filter {
     /// Start time: 02:00 (most recent, local time), 02:00Z (UTC), "2026-12-23 02:00",
     /// 2026-12-23T02:00:00Z, or a duration ago such as 10m or 2d.
@@ -54,10 +55,13 @@ pub(crate) struct Filter {
     grep: Option<String>,
     /// Only print records that match REGEX anywhere: in the time, severity, message, attributes or
     /// exception. The syntax is that of grep -E, with \d, \w and \s.
-    #[arg(long, value_name = "REGEX", allow_hyphen_values = true)]
+    #[arg(long, value_name = "REGEX", allow_hyphen_values = true, group = "expressions")]
     search: Option<String>,
-    /// Make --search ignore case.
-    #[arg(short, long, requires = "search")]
+    /// Leave out the records that --search would find with REGEX. May be repeated.
+    #[arg(long, value_name = "REGEX", allow_hyphen_values = true, group = "expressions")]
+    exclude: Vec<String>,
+    /// Make --search and --exclude ignore case.
+    #[arg(short, long, requires = "expressions")]
     ignore_case: bool,
     /// Only print records with this attribute value. NAME may be an alias, or a path such as
     /// user.id. If repeated, all must match.
@@ -74,17 +78,20 @@ impl Filter {
     /// Returns the filters other than the time range, or `None` if there are none.
     ///
     /// # Errors
-    /// When the expression of `--search` is invalid.
+    /// When an expression of `--search` or `--exclude` is invalid.
     pub(crate) fn matcher(&self) -> Result<Option<Matcher>, String> {
-        let search = self.search.as_ref().map(|pattern| Search::new(pattern, self.ignore_case));
-        let search = search.transpose()?;
+        let search = self.search()?;
+        let exclusions = self.exclude.iter();
+        let exclusions = exclusions.map(|it| Search::new("--exclude", it, self.ignore_case));
+        let exclusions = exclusions.collect::<Result<Vec<_>, _>>()?;
+
         let attributes: Vec<_> =
             self.attributes.iter().map(|(name, value)| Attribute::new(name, value)).collect();
         // Of several names, none is in every selected record.
         let only_name = self.names.first().filter(|_| self.names.len() == 1);
         let texts = self.grep.iter().chain(&self.host).chain(only_name);
         let has_text = search.is_some() || self.grep.is_some() || self.needs_origin();
-        if self.level.is_none() && attributes.is_empty() && !has_text {
+        if self.level.is_none() && attributes.is_empty() && exclusions.is_empty() && !has_text {
             return Ok(None);
         }
 
@@ -107,7 +114,13 @@ impl Filter {
             attributes,
             needles,
         };
-        Ok(Some(Matcher { conditions: Arc::new(conditions), search, decoder: Decoder::default() }))
+        let conditions = Arc::new(conditions);
+        Ok(Some(Matcher { conditions, search, exclusions, decoder: Decoder::default() }))
+    }
+
+    fn search(&self) -> Result<Option<Search>, String> {
+        let compile = |pattern| Search::new("--search", pattern, self.ignore_case);
+        self.search.as_deref().map(compile).transpose()
     }
 
     /// Returns whether a record can be selected for something outside its message.
@@ -160,6 +173,7 @@ struct Conditions {
 pub(crate) struct Matcher {
     conditions: Arc<Conditions>,
     search: Option<Search>,
+    exclusions: Vec<Search>,
     decoder: Decoder,
 }
 
@@ -179,6 +193,7 @@ impl Matcher {
             && self.matches_contents(record, origin)
             && (origin.is_some() || has_service(&self.conditions.names))
             && self.search.as_mut().is_none_or(|search| search.matches(record, &mut self.decoder))
+            && !self.exclusions.iter_mut().any(|it| it.matches(record, &mut self.decoder))
     }
 
     fn matches_contents(&mut self, record: &RecordView<'_>, origin: Option<Origin<'_>>) -> bool {
@@ -231,8 +246,12 @@ impl Selector for Matcher {
     }
 
     fn duplicate(&self) -> Box<dyn Selector> {
-        let conditions = Arc::clone(&self.conditions);
-        Box::new(Self { conditions, search: self.search.clone(), decoder: Decoder::default() })
+        Box::new(Self {
+            conditions: Arc::clone(&self.conditions),
+            search: self.search.clone(),
+            exclusions: self.exclusions.clone(),
+            decoder: Decoder::default(),
+        })
     }
 }
 

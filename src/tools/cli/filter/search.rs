@@ -26,13 +26,12 @@ pub(super) struct Search {
 }
 
 impl Search {
-    pub(super) fn new(pattern: &str, ignores_case: bool) -> Result<Self, String> {
+    /// An error names `flag`.
+    pub(super) fn new(flag: &str, pattern: &str, ignores_case: bool) -> Result<Self, String> {
         let mut builder = RegexBuilder::new(&grep_syntax::translate(pattern));
         builder.case_insensitive(ignores_case).multi_line(true).crlf(true);
         let regex = builder.build().map_err(|error| {
-            format!(
-                "--search: {error}\nTo search for a character such as ( or [, write \\( or \\[."
-            )
+            format!("{flag}: {error}\nTo search for a character such as ( or [, write \\( or \\[.")
         })?;
         Ok(Self { regex, text: Vec::new(), line: String::new() })
     }
