@@ -16,7 +16,7 @@ struct Store {
 impl Store {
     fn new() -> Self {
         let env = TestEnv::new();
-        let receiver = ReceiverProcess::start(&env.receiver_dir(0), &[]);
+        let receiver = ReceiverProcess::start(&env.receiver_dir(0), &["--consumers"]);
         Self { env, receiver }
     }
 
@@ -85,4 +85,17 @@ fn exclude_leaves_out_what_search_would_find() {
     let invalid = store.cat(&["--exclude", "("]).output().unwrap();
     assert_eq!(invalid.status.code(), Some(2));
     assert!(invalid.stderr.starts_with(b"logdrive: --exclude: "), "{invalid:?}");
+}
+
+#[test]
+fn without_an_address_the_variables_name_the_store() {
+    let store = Store::of_services("receivers");
+    let url = format!("receivers://{}/lines?name=shop", store.receiver.address);
+    assert_eq!(in_pipe(cat().env("LOGDRIVE_URL", &url)), "GET /health\npaid\nsent\n");
+
+    for (url, advice) in [("", "or set LOGDRIVE_URL"), ("stdout://", "cannot be read")] {
+        let output = cat().env("LOGDRIVE_URL", url).output().unwrap();
+        assert_eq!(output.status.code(), Some(2), "{output:?}");
+        assert!(String::from_utf8_lossy(&output.stderr).contains(advice), "{output:?}");
+    }
 }

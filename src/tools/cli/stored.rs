@@ -4,7 +4,8 @@ use std::error::Error;
 use std::path::{Path, PathBuf};
 
 use crate::config::Settings;
-use crate::tools::cli::target::{Defaults, Target};
+use crate::outputs::kafka::output::{KAFKA, RECEIVERS};
+use crate::tools::cli::target::{self, Defaults, Target};
 use crate::tools::consumer;
 
 const DEFAULTS: Defaults = Defaults { name: "reader", options: "", spool_dir: || None };
@@ -39,6 +40,27 @@ impl<'a> Stored<'a> {
             consumer::add_distinct(&mut topics, config.main_destination().settings()?);
         }
         Ok(if is_kafka { Self::Topics(topics) } else { Self::Receivers(topics) })
+    }
+
+    /// Returns the main destination of an application that has this process's variables.
+    ///
+    /// # Errors
+    /// When they name none, or one that cannot be read.
+    pub(crate) fn of_environment() -> Result<Self, Box<dyn Error>> {
+        let config = target::of_environment(&[])?;
+        let mut config = config.ok_or("pass a directory or a URL, or set LOGDRIVE_URL")?;
+        target::prepare(&mut config)?;
+
+        let settings = config.main_destination().settings()?;
+        match settings.target.scheme.name {
+            name if name == KAFKA.name => Ok(Self::Topics(vec![settings])),
+            name if name == RECEIVERS.name => Ok(Self::Receivers(vec![settings])),
+            name => Err(format!(
+                "the variables name a destination of the kind {name}://, which cannot be read; \
+                 pass a directory, or a kafka:// or receivers:// URL"
+            )
+            .into()),
+        }
     }
 
     /// Returns the directories, of which URLs have none.

@@ -69,8 +69,9 @@ const INTERVALS_PER_GAP_CHECK: u64 = 100;
   logdrive cat receivers://logs1:9092,logs2:9092/app --since 10m
   logdrive cat kafka://broker:9092/app --since 10m")]
 pub(crate) struct Arguments {
-    /// Receiver data directories, or receivers:// or kafka:// URLs with any TLS and SASL options.
-    #[arg(required = true, value_name = "DIR|URL")]
+    /// Receiver data directories, or receivers:// or kafka:// URLs with any TLS and SASL options
+    /// [default: $LOGDRIVE_URL].
+    #[arg(value_name = "DIR|URL")]
     sources: Vec<PathBuf>,
     /// Only print records of this topic.
     #[arg(long)]
@@ -115,7 +116,10 @@ impl Arguments {
 
 pub(crate) fn run(arguments: &Arguments) -> Result<Outcome, Box<dyn Error>> {
     let topic = arguments.topic.as_deref();
-    let stored = &Stored::parse(&arguments.sources)?;
+    let stored = &match arguments.sources.as_slice() {
+        [] => Stored::of_environment()?,
+        sources => Stored::parse(sources)?,
+    };
     match stored {
         Stored::Directories(dirs) => {
             if source::files(dirs, topic)?.is_empty()
