@@ -266,7 +266,7 @@ fn cat_prints_log_lines_on_a_terminal() {
     ];
     assert_eq!(cat(&[dir, "--format", "line"]), expected);
     assert_eq!(cat(&[dir]), ["slow \x1b[2J request", ""], "bodies alone where no terminal is");
-    let (_, shown) = logdrive_on_terminal(&["cat", dir], "");
+    let (_, shown) = logdrive_on_terminal(&["cat", dir, "--format", "line"], "");
     assert_eq!(shown.lines().collect::<Vec<_>>(), expected);
 }
 

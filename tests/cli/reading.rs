@@ -1,9 +1,11 @@
 //! `logdrive cat` as a person uses it: narrowing a search, and reading the answer on a terminal.
 
+use std::io::Read;
 use std::process::Command;
 
 use logdrive::Severity;
 
+use crate::support::process::open_terminal;
 use crate::support::test_env::TestEnv;
 use crate::support::{ReceiverProcess, wait};
 
@@ -58,6 +60,27 @@ fn in_pipe(command: &mut Command) -> String {
     String::from_utf8(output.stdout).unwrap()
 }
 
+/// Returns what a terminal gets from both streams.
+#[track_caller]
+fn on_terminal(mut command: Command) -> String {
+    let (mut master, terminal) = open_terminal();
+    let mut child = command.stdout(terminal.try_clone().unwrap()).stderr(terminal).spawn().unwrap();
+    // The command keeps the terminal open, whose output would then never end.
+    drop(command);
+
+    let mut shown = Vec::new();
+    // Linux reports the end of a terminal's output as EIO.
+    let _closed = master.read_to_end(&mut shown);
+    let shown = String::from_utf8(shown).unwrap().replace("\r\n", "\n");
+    assert!(child.wait().unwrap().success(), "{shown}");
+    shown
+}
+
+/// Returns what follows the time of the first record.
+fn after_time(shown: &str) -> &str {
+    shown.split_once("Z ").unwrap().1
+}
+
 #[test]
 fn a_record_may_have_any_of_several_names() {
     // A batch for Kafka has no origin, so the name is that in the record.
@@ -97,5 +120,67 @@ fn without_an_address_the_variables_name_the_store() {
         let output = cat().env("LOGDRIVE_URL", url).output().unwrap();
         assert_eq!(output.status.code(), Some(2), "{output:?}");
         assert!(String::from_utf8_lossy(&output.stderr).contains(advice), "{output:?}");
+    }
+}
+
+#[test]
+fn a_terminal_gets_a_stack_trace_on_indented_lines_in_every_format() {
+    let attributes: [(&str, &[u8]); 3] = [
+        ("exception.type", b"KeyError"),
+        ("exception.stacktrace", b"Traceback\n  in pay\nKeyError: sku\n"),
+        ("order", b"7"),
+    ];
+    for format in ["text", "json", "otel", "ecs"] {
+        let store = Store::new();
+        store.log("kafka", &format!("format={format}"), "failed", &attributes);
+
+        let shown = on_terminal(store.cat(&[]));
+
+        let (first, trace) = after_time(&shown).split_once('\n').unwrap();
+        assert!(first.starts_with("\x1b[31mERROR\x1b[0m failed order=7"), "{format}: {shown}");
+        assert_eq!(trace, "\tTraceback\n\t  in pay\n\tKeyError: sku\n", "{format}");
+        assert_eq!(on_terminal(store.cat(&["--format", "line"])).lines().count(), 1, "{format}");
+    }
+}
+
+#[test]
+fn matches_are_highlighted_unless_colours_are_off() {
+    let store = Store::new();
+    store.log("receivers", "", "a.b failed\nKeyError: aXb", &[]);
+    let arguments = ["--search", "^keyerror", "-i", "--grep", "a.b"];
+
+    let shown = on_terminal(store.cat(&arguments));
+    let expected =
+        "\x1b[31mERROR\x1b[0m \x1b[7ma.b\x1b[27m failed\n\t\x1b[7mKeyError\x1b[27m: aXb\n";
+    assert_eq!(after_time(&shown), expected);
+
+    let mut plain = store.cat(&arguments);
+    plain.env("NO_COLOR", "1");
+    assert_eq!(after_time(&on_terminal(plain)), "ERROR a.b failed\n\tKeyError: aXb\n");
+}
+
+#[test]
+fn a_record_can_neither_forge_another_nor_control_the_terminal() {
+    let forged = "x\n2027-01-01T00:00:00.000Z INFO paid\r\x1b[2J";
+    let attributes = ["exception.stacktrace", "note"].map(|name| (name, forged.as_bytes()));
+    let store = Store::new();
+    store.log("receivers", "", forged, &attributes);
+
+    let shown = on_terminal(store.cat(&["--search", "2J"]));
+
+    let further = Vec::from_iter(shown.lines().skip(1));
+    assert!(further.len() == 3 && further.iter().all(|line| line.starts_with('\t')), "{shown:?}");
+    assert!(!shown.contains("\x1b[2J") && !shown.contains('\r'), "{shown:?}");
+}
+
+#[test]
+fn a_terminal_gets_the_origin_once() {
+    for scheme in ["receivers", "kafka"] {
+        let store = Store::new();
+        store.log(scheme, "name=payments&record.origin=true", "paid", &[]);
+        for arguments in [&["--origin"][..], &[]] {
+            let shown = on_terminal(store.cat(arguments));
+            assert_eq!(shown.matches("payments").count(), 1, "{scheme}: {shown}");
+        }
     }
 }

@@ -37,6 +37,7 @@ mod sites;
 mod stored;
 mod summary;
 mod target;
+mod terminal_view;
 mod totals;
 mod units;
 mod usage;

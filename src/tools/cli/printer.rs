@@ -9,11 +9,13 @@ use crate::batch::RecordView;
 use crate::batch::origin::Origin;
 use crate::outputs::decoder::Decoder;
 use crate::primitives::clock::UtcMillis;
+use crate::primitives::names::{HOST_NAME, SERVICE_NAME};
 use crate::primitives::plural::counted;
 use crate::record::line;
 use crate::tools::cli::record_json;
 use crate::tools::cli::record_json::SEVERITY_NAME;
 use crate::tools::cli::record_origin::RecordOrigin;
+use crate::tools::cli::terminal_view::TerminalView;
 use crate::tools::inspect::records::CataloguedRecord;
 use crate::tools::inspect::survey;
 use crate::tools::inspect::timeline::TIME_NAME;
@@ -54,6 +56,8 @@ struct Style {
     format: Format,
     shows_origin: bool,
     is_terminal: bool,
+    /// It takes the place of the line format.
+    view: Option<TerminalView>,
     line: String,
 }
 
@@ -71,8 +75,15 @@ impl<W: Write> Printer<W> {
     /// `out` must write to standard output.
     pub(crate) fn new(out: W, format: Format, shows_origin: bool) -> Self {
         let is_terminal = io::stdout().is_terminal();
-        let style = Style { format, shows_origin, is_terminal, line: String::new() };
+        let style = Style { format, shows_origin, is_terminal, view: None, line: String::new() };
         Self { out, style, tail: None, omitted: OmittedReports::default(), has_records: false }
+    }
+
+    /// Like [`Printer::new`], for a terminal whose user has chosen no format.
+    pub(crate) fn with_view(out: W, view: TerminalView, shows_origin: bool) -> Self {
+        let mut printer = Self::new(out, Format::Line, shows_origin);
+        printer.style.view = Some(view);
+        printer
     }
 
     /// Returns whether any record was passed to [`Printer::print`].
@@ -165,16 +176,22 @@ impl Style {
         record: &CataloguedRecord<'_>,
         origin: Option<Origin<'_>>,
     ) -> io::Result<()> {
-        if self.shows_origin && self.format != Format::Json {
-            let own = origin.is_none().then(|| RecordOrigin::of(&record.view));
-            let parts = match &own {
-                Some(own) => [own.host(), own.service()],
-                None => [origin.map(Origin::host), origin.map(Origin::name)],
-            };
-            for part in parts {
-                let part = part.filter(|part| !part.is_empty()).unwrap_or(b"-");
-                write!(out, "{} ", line::plain(part))?;
-            }
+        let shows_origin = self.shows_origin && self.format != Format::Json;
+        let own = (shows_origin && origin.is_none()).then(|| RecordOrigin::of(&record.view));
+        let [host, service] = match &own {
+            Some(own) => [own.host(), own.service()],
+            None if shows_origin => [origin.map(Origin::host), origin.map(Origin::name)],
+            None => [None; 2],
+        };
+        let parts = [(HOST_NAME, host), (SERVICE_NAME, service)];
+        let parts = parts.map(|(name, part)| (name.as_bytes(), part.unwrap_or_default()));
+        let shown = if shows_origin { parts.as_slice() } else { &[] };
+        for (_, part) in shown {
+            write!(out, "{} ", line::plain(if part.is_empty() { b"-" } else { part }))?;
+        }
+
+        if let Some(view) = &mut self.view {
+            return view.write(out, &record.view, shown);
         }
 
         match self.format {

@@ -21,6 +21,7 @@ use crate::tools::cli::gap_report::GapReport;
 use crate::tools::cli::printer::{Format, Printer};
 use crate::tools::cli::progress::Progress;
 use crate::tools::cli::stored::Stored;
+use crate::tools::cli::terminal_view::TerminalView;
 use crate::tools::cli::{Outcome, wrong_dir};
 use crate::tools::consumer::Consumer;
 use crate::tools::consumer::receivers::Receivers;
@@ -78,7 +79,8 @@ pub(crate) struct Arguments {
     topic: Option<String>,
     #[command(flatten)]
     filter: Filter,
-    /// Output format [default: line on a terminal or with --search, otherwise text].
+    /// Output format [default: line with --search, otherwise text]. Without it, a terminal gets
+    /// lines with colours, unless NO_COLOR is set, and with stack traces indented below them.
     #[arg(long, value_enum)]
     format: Option<Format>,
     /// Start each line with the host and the name of the client that logged it. The JSON format
@@ -109,6 +111,20 @@ enum Order {
 }
 
 impl Arguments {
+    fn printer(&self) -> Result<Printer<impl Write>, String> {
+        let out = BufWriter::with_capacity(1 << 20, io::stdout().lock());
+        let format = match self.format {
+            Some(format) => format,
+            None if io::stdout().is_terminal() => {
+                let view = TerminalView::new(self.filter.patterns()?);
+                return Ok(Printer::with_view(out, view, self.origin));
+            }
+            None if self.filter.searches_whole_record() => Format::Line,
+            None => Format::Text,
+        };
+        Ok(Printer::new(out, format, self.origin))
+    }
+
     fn gap_report<'a>(&'a self, stored: &'a Stored<'a>) -> Result<GapReport<'a>, Box<dyn Error>> {
         GapReport::new(stored, self.topic.as_deref(), &self.filter)
     }
@@ -138,11 +154,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<Outcome, Box<dyn Error>> {
         Stored::Topics(_) | Stored::Receivers(_) => {}
     }
 
-    let shows_all = io::stdout().is_terminal() || arguments.filter.searches_whole_record();
-    let format = arguments.format.unwrap_or(if shows_all { Format::Line } else { Format::Text });
-    let out = BufWriter::with_capacity(1 << 20, io::stdout().lock());
-    let mut printer = Printer::new(out, format, arguments.origin);
-
+    let mut printer = arguments.printer()?;
     let now_ms = (Clock::start().wall_nanos() / NANOS_PER_MILLI).cast_signed();
     let printed = match arguments.order {
         Order::Time => print_by_time(arguments, stored, now_ms, &mut printer),

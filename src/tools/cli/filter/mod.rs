@@ -13,6 +13,7 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use memchr::memmem::Finder;
+use regex::bytes::Regex;
 
 use crate::Severity;
 use crate::batch::RecordView;
@@ -121,6 +122,17 @@ impl Filter {
     fn search(&self) -> Result<Option<Search>, String> {
         let compile = |pattern| Search::new("--search", pattern, self.ignore_case);
         self.search.as_deref().map(compile).transpose()
+    }
+
+    /// Returns the expressions that find what `--search` and `--grep` look for in a line.
+    ///
+    /// # Errors
+    /// When the expression of `--search` is invalid.
+    pub(crate) fn patterns(&self) -> Result<Vec<Regex>, String> {
+        let mut patterns = Vec::from_iter(self.search()?.map(Search::into_regex));
+        // A text that is too long for an expression is still found, and only not marked.
+        patterns.extend(self.grep.as_ref().and_then(|text| Regex::new(&regex::escape(text)).ok()));
+        Ok(patterns)
     }
 
     /// Returns whether a record can be selected for something outside its message.

@@ -36,6 +36,10 @@ impl Search {
         Ok(Self { regex, text: Vec::new(), line: String::new() })
     }
 
+    pub(super) fn into_regex(self) -> Regex {
+        self.regex
+    }
+
     pub(super) fn matches(&mut self, record: &RecordView<'_>, decoder: &mut Decoder) -> bool {
         self.spell(record, decoder);
         // The first test is the faster one, but lets a match span lines.
