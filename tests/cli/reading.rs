@@ -184,3 +184,43 @@ fn a_terminal_gets_the_origin_once() {
         }
     }
 }
+
+#[test]
+fn an_empty_answer_on_a_terminal_says_what_was_searched_and_what_exists() {
+    for scheme in ["receivers", "kafka"] {
+        let store = Store::of_services(scheme);
+        let names = "; read 3 records; names: mail, payments, shop";
+        let attributes = format!("{names}; attributes: host.name, service.name, user");
+        for (arguments, expected) in [
+            (&["--name", "payment"][..], names),
+            (&["--name", "payment", "-n", "5"], names),
+            (&["--name", "payment", "--order", "process"], names),
+            (&["--where", "usr=shop"], &attributes),
+            (&["--since", "2999-01-01 13:54"], " since 2999-01-01T12:54:00.000Z; read 0 records"),
+            (&["--until", "2001-01-01 13:54"], " until 2001-01-01T12:54:00.000Z; read 3 records"),
+        ] {
+            let mut cat = store.cat(arguments);
+            cat.env("TZ", "CET-1");
+            assert_eq!(in_pipe(&mut cat), "", "a script gets no advice");
+
+            let expected = format!("logdrive: no stored record matches{expected}\n");
+            assert_eq!(on_terminal(cat), expected, "{scheme}: {arguments:?}");
+        }
+        assert!(!on_terminal(store.cat(&["--name", "shop"])).contains("logdrive:"));
+    }
+}
+
+#[test]
+fn record_origin_is_advised_only_if_a_record_in_kafka_lacks_it() {
+    let store = Store::of_services("kafka");
+    let search = || {
+        let mut cat = cat();
+        cat.args([&format!("kafka://{}/lines", store.receiver.address), "--name", "cart"]);
+        on_terminal(cat)
+    };
+    assert!(search().ends_with("names: mail, payments, shop\n"));
+
+    store.log("kafka", "name=cart", "added", &[]);
+
+    assert!(search().contains("shop; clients tell Kafka their name"));
+}

@@ -10,6 +10,7 @@ mod commands;
 mod control;
 mod dead_letters;
 mod delivery;
+mod empty_answer;
 mod figures;
 mod filter;
 mod finder;

@@ -16,6 +16,7 @@ use crate::batch::origin::Origin;
 use crate::config::Settings;
 use crate::primitives::clock::Clock;
 use crate::storage::inspect::source;
+use crate::tools::cli::empty_answer::EmptyAnswer;
 use crate::tools::cli::filter::Filter;
 use crate::tools::cli::gap_report::GapReport;
 use crate::tools::cli::printer::{Format, Printer};
@@ -193,21 +194,19 @@ fn report_early_stop() {
     ));
 }
 
-fn advise_if_empty(arguments: &Arguments, stored: &Stored<'_>, printer: &Printer<impl Write>) {
-    let advice = match stored {
-        Stored::Topics(_) if arguments.filter.needs_origin() => Some(
-            "clients tell Kafka their name and host only with record.origin=true; for other \
-             records, use --where with an attribute",
-        ),
-        Stored::Topics(_) | Stored::Receivers(_) | Stored::Directories(_) => {
-            arguments.filter.advice()
-        }
-    };
-    if let Some(advice) = advice
-        && !printer.has_records()
-    {
-        stdio::remark(format_args!("logdrive: no stored record matches; {advice}"));
+fn explain_empty(
+    arguments: &Arguments,
+    stored: &Stored<'_>,
+    times: &RangeInclusive<i64>,
+    records_read: u64,
+) {
+    // No stored record was asked for, and so the search may have stopped before it found one.
+    if arguments.lines == Some(0) {
+        return;
     }
+
+    let answer = EmptyAnswer { stored, filter: &arguments.filter, times, records_read };
+    answer.explain(|| open_timeline(arguments, stored, times, None));
 }
 
 fn is_broken_pipe(error: &(dyn Error + 'static)) -> bool {
@@ -262,8 +261,8 @@ fn print_by_time(
         if timeline.source().has_stopped_early() {
             report_early_stop();
         }
-        if interval == 0 {
-            advise_if_empty(arguments, stored, printer);
+        if interval == 0 && !printer.has_records() {
+            explain_empty(arguments, stored, &times, timeline.records_read());
         }
         if interval % INTERVALS_PER_GAP_CHECK == 0 {
             gaps.check(&mut timeline)?;
@@ -334,6 +333,21 @@ fn print_stored(
     printer: &mut Printer<impl Write>,
 ) -> Result<Timeline, Box<dyn Error>> {
     let selector = arguments.filter.matcher()?.map(|it| Box::new(it) as Box<dyn Selector>);
+    let mut timeline = open_timeline(arguments, stored, times, selector)?;
+
+    let mut progress = Progress::start(is_stdout_a_file());
+    while print_next(&mut timeline, times, printer)? {
+        progress.show(|| timeline.progress());
+    }
+    Ok(timeline)
+}
+
+fn open_timeline(
+    arguments: &Arguments,
+    stored: &Stored<'_>,
+    times: &RangeInclusive<i64>,
+    selector: Option<Box<dyn Selector>>,
+) -> Result<Timeline, Box<dyn Error>> {
     let wanted = if arguments.stop_early { times.clone() } else { *times.start()..=i64::MAX };
 
     let mut timeline = match stored {
@@ -352,11 +366,6 @@ fn print_stored(
         }
     };
     timeline.restrict_to(times.clone());
-
-    let mut progress = Progress::start(is_stdout_a_file());
-    while print_next(&mut timeline, times, printer)? {
-        progress.show(|| timeline.progress());
-    }
     Ok(timeline)
 }
 
@@ -411,7 +420,9 @@ fn print_by_process(
         printer.hold_last(count);
     }
 
+    let mut records_read = 0;
     let print = |record: &CataloguedRecord<'_>, origin: Option<Origin<'_>>| {
+        records_read += 1;
         if times.contains(&record.view.timestamp_ms)
             && matcher.as_mut().is_none_or(|matcher| matcher.matches(&record.view, origin))
         {
@@ -426,7 +437,9 @@ fn print_by_process(
     if has_skipped {
         report_skipped();
     }
-    advise_if_empty(arguments, stored, printer);
+    if !printer.has_records() {
+        explain_empty(arguments, stored, &times, records_read);
+    }
     arguments.gap_report(stored)?.read_and_check(&times, u64::MAX)?;
     Ok(catalogue.damaged)
 }

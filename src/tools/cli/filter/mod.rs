@@ -81,6 +81,10 @@ impl Filter {
     /// # Errors
     /// When an expression of `--search` or `--exclude` is invalid.
     pub(crate) fn matcher(&self) -> Result<Option<Matcher>, String> {
+        if !self.has_conditions() {
+            return Ok(None);
+        }
+
         let search = self.search()?;
         let exclusions = self.exclude.iter();
         let exclusions = exclusions.map(|it| Search::new("--exclude", it, self.ignore_case));
@@ -88,14 +92,10 @@ impl Filter {
 
         let attributes: Vec<_> =
             self.attributes.iter().map(|(name, value)| Attribute::new(name, value)).collect();
+
         // Of several names, none is in every selected record.
         let only_name = self.names.first().filter(|_| self.names.len() == 1);
         let texts = self.grep.iter().chain(&self.host).chain(only_name);
-        let has_text = search.is_some() || self.grep.is_some() || self.needs_origin();
-        if self.level.is_none() && attributes.is_empty() && exclusions.is_empty() && !has_text {
-            return Ok(None);
-        }
-
         let texts = texts.map(String::as_str).chain(attributes.iter().map(Attribute::known_text));
         let mut needles: Vec<_> = texts.filter_map(Needle::of).collect();
         if let Some(pattern) = &self.search
@@ -138,6 +138,20 @@ impl Filter {
     /// Returns whether a record can be selected for something outside its message.
     pub(crate) fn searches_whole_record(&self) -> bool {
         self.search.is_some()
+    }
+
+    /// Returns whether there is a filter other than the time range.
+    pub(crate) fn has_conditions(&self) -> bool {
+        let has_text = self.grep.is_some() || self.search.is_some() || !self.exclude.is_empty();
+        has_text || self.level.is_some() || self.needs_origin() || self.has_attributes()
+    }
+
+    pub(crate) fn has_host(&self) -> bool {
+        self.host.is_some()
+    }
+
+    pub(crate) fn has_attributes(&self) -> bool {
+        !self.attributes.is_empty()
     }
 
     /// Returns whether `--name` or `--host` is given.

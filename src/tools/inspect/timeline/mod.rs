@@ -52,6 +52,7 @@ pub(crate) struct Timeline {
     readers: Readers,
     searcher: Searcher,
     damaged: u64,
+    records_read: u64,
     listed_ms: i64,
     numbers: Numbers,
     /// Whether the file of a queued batch was deleted before the batch's records could be read.
@@ -97,6 +98,7 @@ impl Timeline {
             readers: Readers::default(),
             searcher,
             damaged: 0,
+            records_read: 0,
             listed_ms: now_ms(),
             numbers: Numbers::default(),
             has_skipped: false,
@@ -136,6 +138,11 @@ impl Timeline {
     /// batch at the end of a partition's last segment does not count.
     pub(crate) fn damaged(&self) -> u64 {
         self.damaged
+    }
+
+    /// Returns the number of records that were searched so far, including duplicates.
+    pub(crate) fn records_read(&self) -> u64 {
+        self.records_read
     }
 
     /// Returns whether records were deleted before they were read, since the last call.
@@ -201,6 +208,7 @@ impl Timeline {
 
             let Some((file, findings)) = self.workers.take() else { return Ok(()) };
             self.damaged += findings.damaged;
+            self.records_read += findings.records;
             if findings.has_omitted {
                 self.numbers.omit_before(*self.times.start());
             }

@@ -103,6 +103,8 @@ pub(super) struct Findings {
     pub spans: Vec<Span>,
     /// Whether a batch was not decompressed, because it is too old.
     pub has_omitted: bool,
+    /// The number of records in the batches that were not too old, whether selected or not.
+    pub records: u64,
     selected_bytes: usize,
 }
 
@@ -166,6 +168,7 @@ impl Searcher {
             return;
         }
 
+        findings.records += u64::try_from(header.record_count).unwrap_or(0);
         match self.examine(position, header, body, &mut findings.spans) {
             // The header has only the first timestamp, which need not be the oldest.
             Ok(Some(mut candidate)) if candidate.oldest_ms <= *times.end() => {
