@@ -801,6 +801,28 @@ fn top_lists_running_processes_first_and_an_empty_orphan_as_no_problem() {
 }
 
 #[test]
+fn the_lag_of_a_killed_process_is_the_age_of_the_record_in_its_rings() {
+    let service = Service::new();
+    let mut ship = service.ship(&server(reserved_address()), &["--set", "linger=10s"]);
+    let now_ms = || logdrive::clock::Clock::start().wall_nanos() / 1_000_000;
+    wait::until("it has a spool", || {
+        service.env.slots(&service.env.ring_dir()).iter().any(|slot| slot.join("ledger").exists())
+    });
+    let started_ms = now_ms();
+    wait::until("the process is older than its records", || now_ms() > started_ms + 1_000);
+
+    let mut input = ship.stdin.take().unwrap();
+    input.write_all(b"one\ntwo\nthree\n").unwrap();
+    service.kill_when_counted(ship, "accepted");
+
+    let shown = service.says("logdrive top --json --dir \"$LOGDRIVE_RING_DIR\"", 0);
+    let shown: serde_json::Value = serde_json::from_str(&shown).unwrap();
+    let since_ms = shown["processes"][0]["waiting_since_ms"].as_u64().unwrap();
+    // The other half of the second allows for the error of the clock's calibration.
+    assert!((started_ms + 500..now_ms()).contains(&since_ms), "{started_ms}: {shown}");
+}
+
+#[test]
 fn drain_finds_the_spool_from_either_directory() {
     for is_killed in [true, false] {
         for dir_of in [TestEnv::ring_dir, TestEnv::spool_dir] {

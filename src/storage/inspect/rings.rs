@@ -36,6 +36,16 @@ impl DeadRings {
         let consumer = Consumer::adopt_for(arena.clone(), destination, &[]);
         Some(Self { arena, destination, consumer })
     }
+
+    fn for_each_slice(mut self, mut visit: impl FnMut(&Slice)) {
+        let mut slice = Slice::default();
+        let mut has_more = true;
+        while has_more {
+            has_more = self.consumer.drain(&mut slice, LIMITS);
+            visit(&slice);
+            slice.clear();
+        }
+    }
 }
 
 /// Returns whether the arena at `path` is known to be from another boot.
@@ -61,17 +71,24 @@ pub(crate) fn offered_wait(path: &Path) -> Option<Duration> {
 /// If the process died during a commit, the records of that commit are counted here and in the
 /// spool.
 pub(crate) fn waiting_records(path: &Path, instance: InstanceId) -> Option<u64> {
-    let mut consumer = DeadRings::open(path, instance)?.consumer;
-    let mut slice = Slice::default();
     let mut records = 0;
-    loop {
-        let has_more = consumer.drain(&mut slice, LIMITS);
-        records += u64::from(slice.records());
-        if !has_more {
-            return Some(records);
-        }
-        slice.clear();
-    }
+    DeadRings::open(path, instance)?.for_each_slice(|slice| records += u64::from(slice.records()));
+    Some(records)
+}
+
+/// Returns when the oldest of the [`waiting_records`] was logged, in Unix milliseconds. Returns
+/// `None` if there is none, or if the arena does not tell.
+#[cfg(feature = "cli")]
+pub(crate) fn waiting_since_ms(path: &Path, instance: InstanceId) -> Option<u64> {
+    let rings = DeadRings::open(path, instance)?;
+    let anchor = rings.arena.time_anchor()?;
+
+    let mut oldest_ticks = None;
+    rings.for_each_slice(|slice| {
+        let ticks = slice.encoded_records().filter_map(crate::ring::slice::ticks_of);
+        oldest_ticks = ticks.chain(oldest_ticks).min();
+    });
+    Some(anchor.wall_nanos_of(oldest_ticks?) / 1_000_000)
 }
 
 /// Returns the numbers of the records that the slot of `instance` had spooled but not resolved,

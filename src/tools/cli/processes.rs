@@ -308,7 +308,14 @@ fn waiting_in(slot: &FoundSlot) -> Waiting {
     let view = spool::read(&slot.spool_dir, slot.instance).unwrap_or_default();
     let oldest_ms = view.oldest_ms.unwrap_or_default().try_into().unwrap_or_default();
     let records = view.records + slot.records_in_arena().unwrap_or(0);
-    let since_ms = if records == 0 { 0 } else { estimate_arrival(&slot.spool_dir, oldest_ms) };
+
+    let since_ms = if records == 0 {
+        0
+    } else if view.records == 0 {
+        estimate_arrival(&slot.spool_dir, slot.in_arena_since_ms().unwrap_or_default())
+    } else {
+        estimate_arrival(&slot.spool_dir, oldest_ms)
+    };
     Waiting { records, bytes: view.bytes, oldest_ms, since_ms }
 }
 

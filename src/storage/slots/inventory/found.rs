@@ -112,6 +112,12 @@ impl FoundSlot {
         crate::storage::inspect::rings::waiting_records(&self.orphaned_arena()?, self.instance)
     }
 
+    /// Returns when the oldest of those records was logged, in Unix milliseconds.
+    #[cfg(feature = "cli")]
+    pub(crate) fn in_arena_since_ms(&self) -> Option<u64> {
+        crate::storage::inspect::rings::waiting_since_ms(&self.orphaned_arena()?, self.instance)
+    }
+
     /// Returns whether the arena is gone although its owner has not closed the client, as after a
     /// reboot. Any records that were only there are lost.
     pub(crate) fn has_lost_rings(&self) -> bool {
