@@ -45,7 +45,7 @@ const STALL: Duration = Duration::from_secs(15);
 const LOSS_WINDOW: Duration = Duration::from_secs(300);
 /// The percentage of its quota at which a spool is reported as full. From there on, the policies
 /// that never drop accepted records admit only WARN and above.
-const FULL_PERCENT: u128 = 90;
+pub(crate) const FULL_PERCENT: u128 = 90;
 
 /// The input of a health check.
 pub(crate) struct Observation<'a> {

@@ -823,6 +823,23 @@ fn the_lag_of_a_killed_process_is_the_age_of_the_record_in_its_rings() {
 }
 
 #[test]
+fn top_says_how_long_the_quota_lasts_only_during_an_outage() {
+    let (service, address) = (Service::new(), reserved_address());
+    let (client, _warnings) = service.open(&server(address));
+    let top = || service.says("logdrive top --dir \"$LOGDRIVE_RING_DIR\" | head -n 1", 0);
+    client.info("waits");
+
+    wait::until("there is an estimate", || {
+        let first = top();
+        first.contains(", quota lasts ") && first.ends_with(&format!(" ({})\n", service.name))
+    });
+
+    let _receiver = service.receiver(address);
+    client.flush(TIMEOUT).unwrap();
+    wait::until("it is gone", || top().ends_with("processes: 1, lag 0 s\n"));
+}
+
+#[test]
 fn drain_finds_the_spool_from_either_directory() {
     for is_killed in [true, false] {
         for dir_of in [TestEnv::ring_dir, TestEnv::spool_dir] {

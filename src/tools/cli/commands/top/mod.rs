@@ -1,6 +1,7 @@
 //! `logdrive top`: shows the throughput and backlog of the processes on this host.
 
 mod detail;
+mod quota;
 pub(crate) mod row;
 mod screen;
 pub(crate) mod table;
@@ -37,7 +38,8 @@ const RATE_INTERVAL: Duration = Duration::from_millis(2_100);
 ///
 /// STATE is "ok" or the most serious problem, such as "offline" (no server is reachable), "blocked"
 /// (a topic or partition cannot be delivered) or "exited" (the process left its spool behind). The
-/// lines above the table give the causes.
+/// lines above the table give the causes. During an outage, the first line estimates how long it
+/// takes until a spool is full.
 #[derive(clap::Args)]
 #[command(after_help = "Examples:
   logdrive top

@@ -6,11 +6,13 @@ use crate::InstanceId;
 
 use crate::tools::cli::processes::{Process, Processes, State};
 
-/// Records per second.
+/// Changes per second.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) struct Rates {
     pub accepted: f64,
     pub delivered: f64,
+    /// How fast the backlog grows, in bytes.
+    pub waiting_bytes: f64,
 }
 
 /// One process in the table.
@@ -28,6 +30,7 @@ struct Counted {
     at_ms: u64,
     accepted: u64,
     delivered: u64,
+    waiting_bytes: u64,
 }
 
 /// The rows of all processes, with the previous sample of each.
@@ -80,6 +83,7 @@ impl Counted {
             at_ms: process.written_ms,
             accepted: process.figures.accepted,
             delivered: process.figures.delivered_total(),
+            waiting_bytes: process.waiting.bytes,
         }
     }
 
@@ -89,6 +93,7 @@ impl Counted {
         Rates {
             accepted: rate(self.accepted, before.accepted),
             delivered: rate(self.delivered, before.delivered),
+            waiting_bytes: rate(self.waiting_bytes, before.waiting_bytes),
         }
     }
 }
@@ -99,8 +104,9 @@ mod tests {
 
     #[test]
     fn rates_use_the_time_between_two_published_samples() {
-        let before = Counted { at_ms: 10_000, accepted: 100, delivered: 90 };
-        let now = Counted { at_ms: 12_000, accepted: 300, delivered: 90 };
-        assert_eq!(now.rates_since(&before), Rates { accepted: 100.0, delivered: 0.0 });
+        let before = Counted { at_ms: 10_000, accepted: 100, delivered: 90, waiting_bytes: 500 };
+        let now = Counted { at_ms: 12_000, accepted: 300, delivered: 90, waiting_bytes: 900 };
+        let expected = Rates { accepted: 100.0, delivered: 0.0, waiting_bytes: 200.0 };
+        assert_eq!(now.rates_since(&before), expected);
     }
 }

@@ -6,6 +6,7 @@ use crate::primitives::clock::{Clock, UtcMillis};
 use crate::record::line;
 use crate::stats::problem::{Problem, ProblemKind};
 
+use crate::tools::cli::commands::top::quota;
 use crate::tools::cli::commands::top::row::Row;
 use crate::tools::cli::commands::top::wrap::wrap;
 use crate::tools::cli::processes::{Process, State};
@@ -163,9 +164,16 @@ fn totals(rows: &[&Row], now_ms: u64) -> [String; 2] {
     let behind = rows.iter().map(|row| behind(row, now_ms).key).fold(0.0, f64::max);
     let behind = units::seconds(behind);
     let time = UtcMillis(now_ms as i64);
+    let quota = quota::first_to_fill(rows, now_ms).map(|(name, seconds)| {
+        format!(", quota lasts {} ({})", units::seconds(seconds), line::plain(name.as_bytes()))
+    });
 
     [
-        format!("{time}  processes: {}, lag {behind}", processes.len()),
+        format!(
+            "{time}  processes: {}, lag {behind}{}",
+            processes.len(),
+            quota.unwrap_or_default()
+        ),
         format!(
             "in {}/s, out {}/s, waiting {}, refused {}, lost {}",
             once(|row| row.rates.map_or(0.0, |rates| rates.accepted)),
