@@ -31,6 +31,7 @@ pub(crate) mod json;
 pub(crate) mod losses;
 pub(crate) mod monitor;
 mod onset;
+pub(crate) mod outage;
 pub(crate) mod problem;
 pub(crate) mod records;
 pub(crate) mod storage;

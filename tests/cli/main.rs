@@ -27,6 +27,7 @@ mod reading;
 mod receiver;
 mod relay;
 mod remote;
+mod resumption;
 mod retention;
 mod run;
 mod search;

@@ -15,6 +15,7 @@ use crate::pipeline::shared::{advice, ring_budget};
 use crate::primitives::warning::{Warning, WarningKind, WarningSink};
 use crate::ring::Refusal;
 use crate::stats::monitor::{Check, Monitor};
+use crate::stats::outage::Outage;
 use crate::stats::{Counters, Health};
 use crate::storage::slots::SlotDirs;
 use crate::sys::fs::stderr;
@@ -32,6 +33,8 @@ const DRAIN_TIMEOUT: Duration = Duration::from_secs(1);
 
 pub(crate) struct Warnings {
     is_enabled: bool,
+    /// Whether the configured sink is standard error, which replaces any other at exit.
+    has_default_sink: bool,
     counters: Arc<Counters>,
     state: Mutex<State>,
     /// Those that have had their warning.
@@ -45,6 +48,10 @@ struct State {
     pending: VecDeque<Warning>,
     /// The pending warnings of outages, each with the index of its destination.
     outages: Vec<(usize, Warning)>,
+    /// For each destination, the outage that has had a warning and is not over.
+    lasting: Vec<Option<Outage>>,
+    /// The client's refused log calls, which only the health of its main destination has.
+    refused: u64,
     is_dispatching: bool,
     dispatcher: Option<u64>,
     /// The handle of the `logdrive-warn` thread. It is not dropped implicitly, because a forked
@@ -77,12 +84,20 @@ impl State {
             pending.push_back(notice);
         }
     }
+
+    /// Returns the line that ends an outage of the destination `of`, once.
+    fn take_end_of_outage(&mut self, of: &DestinationContext, health: &Health) -> Option<String> {
+        self.refused = self.refused.max(health.stats.refused_total());
+        let outage = self.lasting[of.destination].take_if(|outage| outage.is_over(health))?;
+        Some(of.settings.labelled(&outage.describe_end(health, self.refused, of.clock.moment())))
+    }
 }
 
 impl Warnings {
     pub(in crate::pipeline) fn new(settings: &Arc<Settings>, counters: Arc<Counters>) -> Arc<Self> {
         let destinations = settings.each_destination().iter();
         let monitors = destinations.map(|it| Monitor::new(it.spool.dir.is_some())).collect();
+        let lasting = settings.each_destination().iter().map(|_| None).collect();
 
         let settings = &settings.client;
         let messages = settings.config_warnings.iter().filter(|_| settings.warnings).cloned();
@@ -92,6 +107,8 @@ impl Warnings {
             monitors,
             pending: messages.map(|message| Warning { kind, count: 0, message }).collect(),
             outages: Vec::new(),
+            lasting: lasting,
+            refused: 0,
             is_dispatching: false,
             dispatcher: None,
             thread: ManuallyDrop::new(None),
@@ -99,6 +116,7 @@ impl Warnings {
 
         Arc::new(Self {
             is_enabled: settings.warnings,
+            has_default_sink: settings.warning_sink == WarningSink::Stderr,
             counters,
             state,
             recorder_reasons: Mutex::default(),
@@ -153,6 +171,9 @@ impl Warnings {
         let mut state = self.state.lock();
 
         state.retract_ended_outages(of, health);
+        if let Some(message) = state.take_end_of_outage(of, health) {
+            self.announce_resumption(&mut state, message);
+        }
 
         let has_room = state.pending.len() < PENDING_MAX || !is_periodic;
         if self.is_enabled && has_room {
@@ -161,6 +182,8 @@ impl Warnings {
                 let warning = with_context(warning, of);
                 if warning.kind == WarningKind::Outage {
                     state.outages.push((of.destination, warning.clone()));
+                    let outage = || Outage::new(health, of.clock.moment());
+                    state.lasting[of.destination].get_or_insert_with(outage);
                 }
                 state.pending.push_back(warning);
             }
@@ -186,6 +209,13 @@ impl Warnings {
             if let Some(thread) = thread {
                 thread.join_within(DRAIN_TIMEOUT);
             }
+        }
+    }
+
+    /// Only the default channel gets this line. A callback may take every warning for a failure.
+    fn announce_resumption(&self, state: &mut State, message: String) {
+        if self.has_default_sink {
+            state.pending.push_back(Warning { kind: WarningKind::Resumed, count: 0, message });
         }
     }
 
