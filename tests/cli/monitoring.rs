@@ -358,3 +358,17 @@ fn every_example_alert_has_a_severity_and_links_to_a_section_of_the_manual() {
         assert!(text.contains(&format!("#-{anchor}\n")), "{link}");
     }
 }
+
+#[test]
+fn every_panel_of_the_dashboard_is_described_and_filters_by_service_or_says_so() {
+    let dashboard = include_str!("../../examples/integrations/grafana/dashboard.json");
+    let dashboard: Value = serde_json::from_str(dashboard).unwrap();
+    let variables = dashboard["templating"]["list"].as_array().unwrap();
+    assert!(variables.iter().any(|variable| variable["name"] == "service"));
+
+    for panel in dashboard["panels"].as_array().unwrap() {
+        let description = panel["description"].as_str().unwrap();
+        let is_filtered = panel["targets"].to_string().contains("$service");
+        assert_ne!(is_filtered, description.contains("filter does not apply"), "{panel}");
+    }
+}
