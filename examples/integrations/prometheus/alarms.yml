@@ -1,5 +1,7 @@
 # Alerts on the metrics of `logdrive metrics`, and of sidecars and receivers with `--metrics`.
 #
+# Begin with the five that are marked "start here". They need only `logdrive metrics`.
+#
 # Page for the severity `critical`. Each `runbook_url` is a path in the manual, which is installed in
 # PREFIX/share/doc/logdrive. Put the address of your copy before it.
 #
@@ -9,7 +11,7 @@ groups:
     rules:
       # increase() needs an earlier sample, which a service's first run and a failed scrape lack.
       # The rules for losses therefore also fire for a counter that appears above its last value.
-      - alert: LogRecordsLost
+      - alert: LogRecordsLost  # start here
         expr: |
           increase(logdrive_records_dropped_total[5m]) > 0
           or logdrive_records_dropped_total > 0
@@ -59,7 +61,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} may have missed files while it was away; see its log"
           runbook_url: docs/sidecar-reference.md#while-the-sidecar-is-stopped
-      - alert: LogRecordsRefused
+      - alert: LogRecordsRefused  # start here
         expr: |
           increase(logdrive_records_refused_total[5m]) > 0
           or logdrive_records_refused_total > 0
@@ -103,7 +105,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot deliver to {{ $labels.topic }}: {{ $labels.cause }}"
           runbook_url: docs/troubleshooting.md#records-are-not-arriving
-      - alert: LogDeliveryStopped
+      - alert: LogDeliveryStopped  # start here
         expr: logdrive_problem{kind=~"silent|offline|errors|stalled"} == 1
         for: 10m
         labels: {severity: critical}
@@ -138,7 +140,7 @@ groups:
         annotations:
           summary: "{{ $labels.name }} on {{ $labels.instance }} exited and left waiting records"
           runbook_url: docs/troubleshooting.md#a-service-has-died
-      - alert: LogSpoolNearlyFull
+      - alert: LogSpoolNearlyFull  # start here
         expr: |
           logdrive_spool_bytes > 0.8 * logdrive_spool_limit_bytes
           or max without (kind) (logdrive_problem{kind="full"}) == 1
@@ -167,7 +169,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot write to its disk"
           runbook_url: docs/guarantees.md#storage-failures
-      - alert: LogFiguresMissing
+      - alert: LogFiguresMissing  # start here
         expr: up{job="logdrive"} == 0 or up{app_kubernetes_io_name="logdrive"} == 0
         for: 10m
         labels: {severity: warning}
