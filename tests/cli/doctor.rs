@@ -108,6 +108,7 @@ fn a_test_record_changes_no_verdict_and_adds_no_run() {
         let receiver = ReceiverProcess::start(&dir, &[]);
         let verify = || {
             let output = logdrive(&["verify", "--strict", "--json", dir.to_str().unwrap()]);
+            assert!(output.status.success(), "{output:?}");
             let result: Value = serde_json::from_slice(&output.stdout).unwrap();
             ["verdict", "instances", "records"].map(|field| result[field].clone())
         };

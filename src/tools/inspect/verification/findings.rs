@@ -33,6 +33,7 @@ pub(crate) struct Findings {
     pub(crate) expired_ms: Option<i64>,
     /// The time before which retention may hide a silent run that would otherwise count.
     pub(crate) watermarks_expired_ms: Option<i64>,
+    has_test_record: bool,
     /// The outages that limit the verdict.
     pub(crate) outages: Vec<Outage>,
     pub(crate) new_receivers: Vec<String>,
@@ -99,6 +100,7 @@ impl Findings {
             period,
             expired_ms: judgement.expired_ms,
             watermarks_expired_ms: judgement.watermarks_expired_ms,
+            has_test_record: judgement.has_test_record,
             outages,
             new_receivers: judgement.new_receivers,
             name: name.map(str::to_owned),
@@ -122,6 +124,14 @@ impl Findings {
             && self.has_data()
             && !self.is_partial()
             && self.verdict() != Verdict::Incomplete
+    }
+
+    /// Returns whether all servers were read, and have nothing but a test record of `doctor`.
+    pub(crate) fn has_only_test_record(&self) -> bool {
+        self.has_test_record
+            && self.has_name
+            && !self.is_partial()
+            && self.verdict() == Verdict::Empty
     }
 
     /// Returns the name of each receiver that could not be read, and the cause.

@@ -131,6 +131,8 @@ pub(crate) struct Judgement {
     pub expired_ms: Option<i64>,
     /// The time before which retention may hide a silent run that would otherwise count.
     pub watermarks_expired_ms: Option<i64>,
+    /// Whether the period has a test record of `doctor`.
+    pub has_test_record: bool,
     /// They are in order, and do not overlap.
     pub outages: Vec<Outage>,
     /// The receivers whose directories are younger than the period.

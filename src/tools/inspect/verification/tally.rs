@@ -48,6 +48,8 @@ pub(crate) struct Tally {
     /// The recent batches of other producers.
     foreign: SeenRecords,
     is_frozen: bool,
+    /// The time of the last test record of `doctor`, up to the period's end.
+    pub(super) last_test_ms: Option<i64>,
     /// The spans of the last batch.
     spans: Vec<Span>,
     scratch: Vec<u8>,
@@ -71,6 +73,7 @@ impl Tally {
             instances,
             foreign: SeenRecords::default(),
             is_frozen: false,
+            last_test_ms: None,
             spans: Vec::new(),
             scratch: Vec::new(),
         }
@@ -169,6 +172,9 @@ impl Tally {
         })?;
         self.scratch = scratch;
 
+        if test_records > 0 && header.max_timestamp <= self.grid.period.until_ms {
+            self.last_test_ms = self.last_test_ms.max(Some(header.max_timestamp));
+        }
         // A store with only a test record is empty, and not complete.
         if test_records > 0 && test_records == header.record_count {
             return Ok(());

@@ -377,6 +377,7 @@ impl<'a> Verifier<'a> {
             period,
             expired_ms: expired_ms.or(is_shortened.then_some(period.since_ms)),
             watermarks_expired_ms: may_hide_runs.then_some(kept_ms),
+            has_test_record: tally.last_test_ms >= Some(period.since_ms),
             outages: tally.arrivals.outages(&self.downtimes(), kept_ms, tally.now_ms(), &scope),
             new_receivers: histories::new_receivers(&status.histories, period.since_ms),
             earlier_ends: tally.earlier_ends(&scope),

@@ -177,6 +177,8 @@ pub(crate) fn run(arguments: &Arguments) -> Result<Outcome, Box<dyn Error>> {
 
     let is_good =
         findings.is_complete() && (!arguments.strict || findings.verdict() == Verdict::Complete);
+    // Probes send a test record and then verify it, also while all services are idle.
+    let is_good = is_good || findings.has_only_test_record();
     Ok(if is_good { Outcome::Good } else { Outcome::Bad })
 }
 
@@ -203,6 +205,8 @@ fn why_empty(findings: &Findings, arguments: &Arguments) -> Option<String> {
         format!("no client{within} is named {}{hint}", name.escape_debug())
     } else if findings.verdict() != Verdict::Empty {
         return None;
+    } else if findings.has_only_test_record() {
+        "only a test record of doctor was found".to_owned()
     } else if findings.account.foreign_batches > 0 {
         "only logdrive's clients number their records, and none was found".to_owned()
     } else if !period.is_all_time() {
