@@ -144,6 +144,20 @@ fn a_terminal_gets_a_stack_trace_on_indented_lines_in_every_format() {
 }
 
 #[test]
+fn a_terminal_gets_the_type_and_the_message_that_a_trace_lacks() {
+    let attributes: [(&str, &[u8]); 3] = [
+        ("exception.type", b"Timeout"),
+        ("exception.message", b"30 s"),
+        ("exception.stacktrace", b"main.pay"),
+    ];
+    let store = Store::new();
+    store.log("receivers", "", "failed", &attributes);
+
+    let shown = on_terminal(store.cat(&[]));
+    assert!(shown.ends_with("\n\tTimeout: 30 s\n\tmain.pay\n"), "{shown}");
+}
+
+#[test]
 fn matches_are_highlighted_unless_colours_are_off() {
     let store = Store::new();
     store.log("receivers", "", "a.b failed\nKeyError: aXb", &[]);

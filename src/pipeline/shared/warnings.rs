@@ -107,7 +107,7 @@ impl Warnings {
             monitors,
             pending: messages.map(|message| Warning { kind, count: 0, message }).collect(),
             outages: Vec::new(),
-            lasting: lasting,
+            lasting,
             refused: 0,
             is_dispatching: false,
             dispatcher: None,

@@ -5,6 +5,7 @@
 
 use std::io::{self, Write};
 
+use memchr::memmem;
 use regex::bytes::Regex;
 
 use crate::batch::RecordView;
@@ -13,6 +14,7 @@ use crate::outputs::local::line::{Event, Formatter, Layout, allows_colour};
 use crate::primitives::zone::Zone;
 use crate::record::value::FieldsBuf;
 
+const TRACE: &[u8] = b"exception.stacktrace";
 const ESCAPE: u8 = 0x1b;
 /// Reverse video, which leaves the severity's colour as it is.
 const MARK_START: &[u8] = b"\x1b[7m";
@@ -53,6 +55,11 @@ impl TerminalView {
         }
 
         let attributes = self.attributes.fields().pairs().filter(|pair| !shown.contains(pair));
+        let trace = whole_trace(attributes.clone());
+        let attributes = attributes.map(|(name, value)| {
+            (name, if name == TRACE { trace.as_deref() } else { Some(value) })
+        });
+
         let text = self.formatter.format(&Event {
             second: record.timestamp_ms.div_euclid(1000),
             nanos: record.timestamp_ms.rem_euclid(1000) as u32 * NANOS_PER_MILLI,
@@ -60,7 +67,7 @@ impl TerminalView {
             severity: entry.severity.unwrap_or_default(),
             pid: None,
             message: entry.text,
-            attributes: attributes.map(|(name, value)| (name, Some(value))),
+            attributes,
         });
 
         for line in text.split(|byte| *byte == b'\n') {
@@ -72,6 +79,25 @@ impl TerminalView {
         }
         Ok(())
     }
+}
+
+/// Returns the stack trace, behind those of the exception's type and message that it lacks. The
+/// console shows only the trace.
+fn whole_trace<'a>(
+    attributes: impl Iterator<Item = (&'a [u8], &'a [u8])> + Clone,
+) -> Option<Vec<u8>> {
+    let find = |name: &[u8]| attributes.clone().find(|pair| pair.0 == name).map(|pair| pair.1);
+    let trace = find(TRACE)?;
+
+    // Python's traces name a built-in type without its module.
+    let kind = find(b"exception.type").filter(|kind| {
+        let name = kind.rsplit(|byte| *byte == b'.').next().unwrap_or_default();
+        memmem::find(trace, name).is_none()
+    });
+    let message = find(b"exception.message").filter(|text| memmem::find(trace, text).is_none());
+
+    let head = Vec::from_iter(kind.into_iter().chain(message)).join(&b": "[..]);
+    Some(if head.is_empty() { trace.to_vec() } else { [&head[..], b"\n", trace].concat() })
 }
 
 /// Writes `line`, which may have colours, and marks what `patterns` match in its visible text.
