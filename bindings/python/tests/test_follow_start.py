@@ -86,3 +86,8 @@ def test_without_a_url_it_raises_unless_it_is_not_required(programs, receiver):
 
     ended = run(programs, source, "optional", LOGDRIVE_URL=receiver.url())
     assert (ended.stdout, receiver.messages()) == ("False True 1 True\n", ["order"])
+
+
+def test_the_finder_takes_the_standard_keywords(programs, down):
+    source = "import sys; print([it.find_spec(fullname='absent', path=None) for it in sys.meta_path[:1]])"
+    assert run(programs, source, PYTHON_LOGDRIVE_URL=down).stdout == "[None]\n"

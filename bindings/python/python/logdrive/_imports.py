@@ -38,16 +38,16 @@ class _Finder:
     """Finds a module with a callback as the other finders do, but with our loader."""
 
     @staticmethod
-    def find_spec(name: str, path: Any = None, target: Any = None) -> Any:
-        if name not in _callbacks or name in _sought:
+    def find_spec(fullname: str, path: Any = None, target: Any = None) -> Any:
+        if fullname not in _callbacks or fullname in _sought:
             return None
 
-        _sought.add(name)
+        _sought.add(fullname)
         try:
-            specs = (it.find_spec(name, path, target) for it in sys.meta_path if hasattr(it, "find_spec"))
+            specs = (it.find_spec(fullname, path, target) for it in sys.meta_path if hasattr(it, "find_spec"))
             spec: Any = next(filter(None, specs), None)
         finally:
-            _sought.discard(name)
+            _sought.discard(fullname)
 
         if spec is not None and hasattr(spec.loader, "exec_module"):
             spec.loader = _Loader(spec)
