@@ -91,3 +91,17 @@ def test_without_a_url_it_raises_unless_it_is_not_required(programs, receiver):
 def test_the_finder_takes_the_standard_keywords(programs, down):
     source = "import sys; print([it.find_spec(fullname='absent', path=None) for it in sys.meta_path[:1]])"
     assert run(programs, source, PYTHON_LOGDRIVE_URL=down).stdout == "[None]\n"
+
+
+@pytest.mark.parametrize("is_late", [False, True])
+def test_a_call_replaces_a_variable_that_was_set_for_subprocesses_in_silence(programs, receiver, is_late):
+    source = """
+        import logging, os, sys
+        os.environ["PYTHON_LOGDRIVE_URL"] = sys.argv[1]
+        import logdrive
+        logdrive.follow(sys.argv[2])
+        logging.warning("order")
+    """
+    other = receiver.url("children")
+    ended = run(programs, source, other, receiver.url(), PYTHON_LOGDRIVE_URL="" if is_late else other)
+    assert (receiver.messages(), "has replaced" in ended.stderr) == (["order"], not is_late)

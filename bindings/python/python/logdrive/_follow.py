@@ -98,9 +98,15 @@ def follow(url: str | None = None, *, required: bool = True, **options: Any) -> 
         return follower
 
     current._close_unless_stalled()
-    if current._address != follower._address:
+    if current._address != follower._address and not _is_unused_late_start(current):
         follower._open().warn(f"follow has replaced {current._address} with {follower._address}; use only one URL")
     return follower
+
+
+def _is_unused_late_start(follower: Follower) -> bool:
+    """A program that sets the variable itself may mean it only for its subprocesses."""
+    was_set_at_start = getattr(sys.modules.get("_logdrive_start"), "_has_run", False)
+    return follower is _of_variable and follower._output is None and not was_set_at_start
 
 
 def start_from_variable() -> None:
