@@ -97,3 +97,20 @@ def test_a_spawned_worker_does_not_empty_the_file(programs, tmp_path):
     """
     run(programs, source, tmp_path / "app.log")
     assert (tmp_path / "app.log").read_text().split() == ["parent", "child"]
+
+
+@pytest.mark.parametrize("arguments", ["", "os.environ['LOGDRIVE_URL']"])
+def test_the_first_call_of_a_spawned_worker_ignores_what_it_has_inherited(programs, receiver, arguments):
+    source = f"""
+        import logging, multiprocessing, os, sys, logdrive
+        def work():
+            logdrive.follow({arguments})
+            logging.warning("order")
+        if __name__ == "__main__":
+            logdrive.follow(sys.argv[1])
+            child = multiprocessing.get_context("spawn").Process(target=work)
+            child.start()
+            child.join()
+    """
+    ended = run(programs, source, receiver.url("parent"), LOGDRIVE_URL=receiver.url())
+    assert (receiver.messages(), ended.stderr) == (["order"], "WARNING:root:order\n")

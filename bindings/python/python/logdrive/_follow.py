@@ -54,7 +54,8 @@ def follow(url: str | None = None, *, required: bool = True, **options: Any) -> 
     instead, and returns a follower that gets no records.
 
     The workers of `multiprocessing` follow too, with any start method. One that is not forked begins
-    after it has imported the main module, and lacks an `on_warning` that cannot be pickled.
+    after it has imported the main module, and lacks an `on_warning` that cannot be pickled. Its own first
+    call ignores what it has inherited.
 
     The first handler that accepts a record decides what is sent, after its filters. With a plain
     `logging.Formatter`, that is the message with its extras and exception. Any other formatter, or
@@ -81,7 +82,8 @@ def follow(url: str | None = None, *, required: bool = True, **options: Any) -> 
     Nor are those of greenlets, `atexit`, `__del__`, or a `Process` that calls `follow` only in its `run`.
     """
     current = _observing.follower
-    if current is not None and (url, options) in ((None, {}), (current._url, current._options)):
+    is_first_call = current is None or current._is_inherited
+    if current is not None and not is_first_call and (url, options) in ((None, {}), (current._url, current._options)):
         current._open()
         return current
 
@@ -98,7 +100,7 @@ def follow(url: str | None = None, *, required: bool = True, **options: Any) -> 
         return follower
 
     current._close_unless_stalled()
-    if current._address != follower._address and not _is_unused_late_start(current):
+    if current._address != follower._address and not is_first_call and not _is_unused_late_start(current):
         follower._open().warn(f"follow has replaced {current._address} with {follower._address}; use only one URL")
     return follower
 
@@ -121,9 +123,11 @@ def start_from_variable() -> None:
 class Follower:
     """What `follow` returns."""
 
-    def __init__(self, url: str, options: dict[str, Any]) -> None:
+    def __init__(self, url: str, options: dict[str, Any], is_inherited: bool = False) -> None:
         self._url = url
         self._options = options
+        # Whether this is a worker that was not forked, and has not asked to follow.
+        self._is_inherited = is_inherited
         self._address = address_of(url)
         self._output: _Output | None = None
 
@@ -318,7 +322,7 @@ def _start_in_worker(url: str, options: dict[str, Any]) -> None:
     if current is not None and current is not _of_variable:
         return
 
-    _start(Follower(url, options))
+    _start(Follower(url, options, is_inherited=True))
     if current is not None:
         current._close_unless_stalled()
 
