@@ -114,3 +114,19 @@ def test_the_first_call_of_a_spawned_worker_ignores_what_it_has_inherited(progra
     """
     ended = run(programs, source, receiver.url("parent"), LOGDRIVE_URL=receiver.url())
     assert (receiver.messages(), ended.stderr) == (["order"], "WARNING:root:order\n")
+
+
+def test_a_worker_that_cannot_import_logdrive_runs_and_says_so(programs, receiver):
+    source = """
+        import multiprocessing, sys
+        if __name__ == "__main__":
+            import logdrive
+            logdrive.follow(sys.argv[1])
+            sys.path[:] = [it for it in sys.path if "site-packages" not in it]
+            child = multiprocessing.get_context("spawn").Process(target=print, args=["worked"])
+            child.start()
+            child.join()
+    """
+    ended = run(programs, source, receiver.url())
+    assert (ended.stdout, ended.stderr) == ("worked\n", "logdrive: the records of a worker are not sent: No module named 'logdrive'\n")
+    assert run(programs, source, receiver.url(warnings="false")).stderr == ""

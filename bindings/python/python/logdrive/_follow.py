@@ -310,10 +310,14 @@ def _notice_loguru(module: Any) -> None:
     _libraries.watch_loguru(module, _warn)
 
 
-def _arguments_for_worker() -> tuple[str, dict[str, Any]] | None:
+def _arguments_for_worker() -> tuple[str, dict[str, Any], bool] | None:
     """A worker reads the variable itself."""
     current = _observing.follower
-    return None if current is None or current is _of_variable else (current._url, current._options)
+    if current is None or current is _of_variable:
+        return None
+
+    warns = current._output is not None and current._output.target._warns
+    return current._url, current._options, warns
 
 
 def _start_in_worker(url: str, options: dict[str, Any]) -> None:

@@ -15,8 +15,19 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from typing import Any
 
-    # A URL and its options.
-    _Arguments = tuple[str, dict[str, Any]]
+    # A URL, its options, and whether warnings are on.
+    _Arguments = tuple[str, dict[str, Any], bool]
+
+# What a worker runs when it unpickles the entry. It may have another interpreter or `sys.path`, without logdrive.
+_ARRIVAL = """
+import pickle, sys
+try:
+    entry = pickle.loads(pickled)
+except Exception as error:
+    entry = None
+    if warns and sys.stderr is not None:
+        sys.stderr.write(f"logdrive: the records of a worker are not sent: {error}\\n")
+"""
 
 
 class _Entry:
@@ -27,13 +38,25 @@ class _Entry:
         self.start = start
 
     def __reduce__(self) -> tuple[Any, ...]:
-        url, options = self.current() or (None, {})
-        # The parent has emptied the file for `mode="w"`.
-        inherited = {name: value for name, value in options.items() if name != "mode"}
-
         import pickle
 
-        return _arrive, (self.current, self.start, url, _converted(pickle.dumps, inherited))
+        url, options, warns = self.current() or (None, {}, False)
+        # The parent has emptied the file for `mode="w"`.
+        inherited = {name: value for name, value in options.items() if name != "mode"}
+        call = _Call(_arrive, self.current, self.start, url, _converted(pickle.dumps, inherited))
+
+        # Only built-in names, because a pickle cannot catch an error.
+        return eval, ("exec(source) or entry", {"source": _ARRIVAL, "pickled": pickle.dumps(call), "warns": warns})
+
+
+class _Call:
+    """Is unpickled as the result of a function."""
+
+    def __init__(self, function: Callable[..., object], *arguments: object) -> None:
+        self.reduced = (function, arguments)
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        return self.reduced
 
 
 def pass_on(module: Any, current: Callable[[], _Arguments | None], start: Callable[[str, dict[str, Any]], None]) -> None:
