@@ -130,3 +130,32 @@ def test_a_worker_that_cannot_import_logdrive_runs_and_says_so(programs, receive
     ended = run(programs, source, receiver.url())
     assert (ended.stdout, ended.stderr) == ("worked\n", "logdrive: the records of a worker are not sent: No module named 'logdrive'\n")
     assert run(programs, source, receiver.url(warnings="false")).stderr == ""
+
+
+@METHODS
+def test_the_queue_of_a_manager_doubles_and_unmasks_nothing(programs, receiver, method):
+    source = """
+        import logging, logging.handlers, multiprocessing, sys, logdrive
+        class Masking(logging.Formatter):
+            def format(self, record):
+                return record.getMessage() + " ****"
+        def work(queue):
+            queued = logging.handlers.QueueHandler(queue)
+            logging.root.handlers = [logging.StreamHandler(), queued]
+            logging.warning("order")
+            logging.root.handlers = [queued]
+            queued.setFormatter(Masking())
+            logging.warning("paid", extra={"card": "4111"})
+        if __name__ == "__main__":
+            logdrive.follow(sys.argv[2])
+            context = multiprocessing.get_context(sys.argv[1])
+            with context.Manager() as manager:
+                queue = manager.Queue()
+                child = context.Process(target=work, args=[queue])
+                child.start()
+                child.join()
+                for _ in range(2):
+                    logging.StreamHandler().handle(queue.get())
+    """
+    run(programs, source, method, receiver.url(), **QUIET)
+    assert sorted((it["value"], it["attributes"].get("card")) for it in receiver.records()) == [("order", None), ("paid ****", None)]

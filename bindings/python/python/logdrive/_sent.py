@@ -64,6 +64,25 @@ class MaskedTime(float):
         return note_masked, (float(self),)
 
 
+class RelayedTime(float):
+    """Becomes a `MarkedTime` or `MaskedTime` in the process of a manager, which pickles the record again."""
+
+    kind: type[float]
+
+    def __reduce__(self) -> tuple[Callable[[float], float], tuple[float]]:
+        return self.kind, (float(self),)
+
+
+def for_queue(kind: type[float], time: float, queue: object) -> float:
+    """Returns a time that has the effect of `kind` in the process that reads a queue of `multiprocessing`."""
+    if type(queue).__module__ != "multiprocessing.managers":
+        return kind(time)
+
+    relayed = RelayedTime(time)
+    relayed.kind = kind
+    return relayed
+
+
 def _unpickle(time: float) -> float:
     record = logging.LogRecord.__new__(logging.LogRecord)
     record.relativeCreated = time
