@@ -159,3 +159,26 @@ def test_the_queue_of_a_manager_doubles_and_unmasks_nothing(programs, receiver, 
     """
     run(programs, source, method, receiver.url(), **QUIET)
     assert sorted((it["value"], it["attributes"].get("card")) for it in receiver.records()) == [("order", None), ("paid ****", None)]
+
+
+def test_a_spawned_worker_leaves_a_pickled_record_to_the_process_that_writes_it(programs, receiver):
+    source = """
+        import logging, logging.handlers, multiprocessing, pickle, socket, sys, logdrive
+        def work(address):
+            logging.root.addHandler(logging.handlers.SocketHandler(*address))
+            for _ in range(2):
+                logging.warning("card 4111")
+        if __name__ == "__main__":
+            logdrive.follow(sys.argv[1])
+            console = logging.StreamHandler()
+            console.format = lambda record: record.getMessage().replace("4111", "****")
+            server = socket.create_server(("127.0.0.1", 0))
+            child = multiprocessing.get_context("spawn").Process(target=work, args=[server.getsockname()])
+            child.start()
+            stream = server.accept()[0].makefile("rb")
+            while length := stream.read(4):
+                console.handle(logging.makeLogRecord(pickle.loads(stream.read(int.from_bytes(length, "big")))))
+            child.join()
+    """
+    run(programs, source, receiver.url())
+    assert receiver.messages() == ["card ****"] * 2

@@ -51,6 +51,12 @@ def _of_class(kind: type) -> str:
     return TOOL if is_tool else WRITER
 
 
+def pickles(handler: Any) -> bool:
+    """Returns whether a handler sends records through a socket, for the handlers of another process."""
+    method = getattr(type(handler), "makePickle", None)
+    return getattr(method, "__module__", None) == "logging.handlers"
+
+
 def handlers_of(start: Logger, level: int) -> list[Any]:
     """Returns the handlers that get a logger's records of this level."""
     found = []
