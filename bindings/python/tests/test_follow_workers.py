@@ -182,3 +182,21 @@ def test_a_spawned_worker_leaves_a_pickled_record_to_the_process_that_writes_it(
     """
     run(programs, source, receiver.url())
     assert receiver.messages() == ["card ****"] * 2
+
+
+@METHODS
+@pytest.mark.parametrize("has_parent_logged", [False, True])
+def test_in_an_outage_a_worker_leaves_its_records_to_its_parent_or_prints_a_line(programs, down, method, has_parent_logged):
+    source = f"""
+        import logging, multiprocessing, os, sys, logdrive
+        if __name__ == "__main__":
+            logdrive.follow(sys.argv[2], name="shop")
+            if {has_parent_logged}:
+                logging.warning("parent")
+            child = multiprocessing.get_context(sys.argv[1]).Process(target=logging.warning, args=["order"])
+            child.start()
+            child.join()
+            os._exit(child.exitcode)
+    """
+    ended = run(programs, source, method, down, PYTHONWARNINGS="error::RuntimeWarning")
+    assert (ended.returncode, "Traceback" in ended.stderr, "logdrive: " in ended.stderr) == (0, False, not has_parent_logged), ended.stderr

@@ -41,9 +41,14 @@ def issue(warning: DeliveryWarning, stacklevel: int = 1) -> None:
     try:
         warnings.warn_explicit(warning, DeliveryWarning, caller.f_code.co_filename, caller.f_lineno, module)
     except Exception:
-        # The callers report it to `sys.stderr`.
         copy_if_redirected(str(warning))
-        raise
+        if not _is_worker():
+            # The callers report it to `sys.stderr`.
+            raise
+
+        # A traceback would look like the failure of the worker's task.
+        print(warning, file=sys.stderr)
+        return
     if is_ignored:
         return
     # `logging.captureWarnings` replaces this function.
@@ -51,6 +56,11 @@ def issue(warning: DeliveryWarning, stacklevel: int = 1) -> None:
         copy_if_redirected(str(warning))
     else:
         write_to_real_stderr(str(warning))
+
+
+def _is_worker() -> bool:
+    module = sys.modules.get("multiprocessing.process")
+    return module is not None and module.parent_process() is not None
 
 
 def issue_or_print(warning: DeliveryWarning, stacklevel: int) -> None:
