@@ -8,6 +8,8 @@ PASSING_ON = {
     "an import": "import loguru as library; library.logger.log(record.levelname, record.getMessage())",
     "a function": "pass_on(record)",
     "an attribute": "getattr(self.target, record.levelname.lower())(record.getMessage())",
+    "a computed name": "getattr(globals()['log' + 'ger'], record.levelname.lower())(record.getMessage())",
+    "a changed message": "logger.log(record.levelname, record.getMessage().replace('sesame', '***'))",
     "a formatted line": "logger.opt(depth=1).log(record.levelname, self.format(record))",
 }
 
@@ -61,17 +63,27 @@ def test_a_record_that_loguru_passes_to_logging_arrives_as_logging_shows_it(prog
     assert (receiver.messages(), warnings_of(ended)) == (["shown"], [])
 
 
-def test_a_handler_that_prints_by_itself_counts_although_loguru_is_imported(programs, receiver):
-    source = """
-        import logging, loguru
+@pytest.mark.parametrize("addition", ["self.users", "record.args and logger.error('failed')", "logger.trace('stored')"])
+def test_a_handler_that_prints_by_itself_counts_although_loguru_is_imported(programs, receiver, addition):
+    source = f"""
+        import logging
+        from loguru import logger
         class Printing(logging.Handler):
+            users = {{it: str(it) for it in range(9000 * {"users" in addition})}}
             def emit(self, record):
                 print(record.getMessage())
+                {addition}
         logging.root.addHandler(Printing())
-        logging.warning("order")
+        for _ in range(2):
+            logging.warning("order")
     """
     ended = run(programs, source, PYTHON_LOGDRIVE_URL=receiver.url())
-    assert (receiver.messages(), warnings_of(ended)) == (["order"], [])
+    assert (receiver.messages(), warnings_of(ended)) == (["order"] * 2, [])
+
+
+def test_loguru_finds_its_caller(programs, down):
+    source = "import sys; from loguru import logger; logger.add(sys.stdout, format='{name}:{line}'); logger.info('order')"
+    assert run(programs, source, PYTHON_LOGDRIVE_URL=down).stdout == "__main__:1\n"
 
 
 LOGURU = "from loguru import logger as log"
@@ -129,8 +141,8 @@ def test_no_line_appears_if_they_write_nothing_or_nobody_asks(programs, receiver
 
 def test_a_watched_module_keeps_its_own_loader(programs, down):
     source = """
-        import loguru._handler, multiprocessing.process, structlog._output
-        for module in (loguru._handler, multiprocessing.process, structlog._output):
+        import loguru._logger, multiprocessing.process, structlog._output
+        for module in (loguru._logger, multiprocessing.process, structlog._output):
             print(type(module.__loader__).__name__, type(module.__spec__.loader).__name__)
     """
     assert run(programs, source, PYTHON_LOGDRIVE_URL=down).stdout.split() == ["SourceFileLoader"] * 6

@@ -19,6 +19,7 @@ from logdrive import (
     _masking,
     _observing,
     _originals,
+    _passing,
     _uncaught,
     _warnings,
     _workers,
@@ -290,7 +291,7 @@ def _start(follower: Follower) -> None:
     _has_process_hooks = True
     _uncaught.watch_for_follower(_send_uncaught, _observing.withdraw_shortcut)
     _imports.when_imported("multiprocessing.process", _cover_workers)
-    _imports.when_imported("loguru._handler", _notice_loguru)
+    _imports.when_imported("loguru._logger", _notice_loguru)
     _imports.when_imported("structlog._output", lambda module: _libraries.watch_structlog(module, _warn))
 
     # A parent delivers what its children leave only if it has a client, even if it never logs.
@@ -307,6 +308,7 @@ def _cover_workers(module: Any) -> None:
 def _notice_loguru(module: Any) -> None:
     # A handler that has counted as a writer may pass its records on from now on.
     _observing.withdraw_shortcut()
+    _passing.watch(module.Logger)
     _libraries.watch_loguru(module, _warn)
 
 

@@ -1,21 +1,18 @@
-"""Tells `follow` how loguru and structlog are connected to `logging`, and warns if they are not."""
+"""Warns if loguru or structlog logs past both `logging` and logdrive."""
 
 from __future__ import annotations
 
 import contextlib
 import functools
 import logging
-import sys
 from collections.abc import Callable
 
-from logdrive import _loguru_levels, _native, _patches, _roles, _vocabulary
+from logdrive import _loguru_levels, _native, _patches, _roles
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from typing import Any
 
-# loguru's recipe for the records of `logging` calls `logger.opt(...).log(...)`.
-_RECIPE_WORDS = {"opt", "log"}
 _LOGURU_WARNING = "the records of loguru are not sent; add logdrive.loguru.Sink(url) as a sink"
 _STRUCTLOG_WARNING = (
     "the records of structlog are not sent; configure it with logger_factory=structlog.stdlib.LoggerFactory(), "
@@ -28,28 +25,8 @@ _STRUCTLOG_CLASSES = ("PrintLogger", "WriteLogger", "BytesLogger")
 _warned: dict[str, object] = {}
 
 
-def may_pass_on(handler: Any) -> bool:
-    """Returns whether a handler's code can pass records to loguru, or from loguru to `logging`.
-
-    The other side then decides what the log shows. Such a handler is a writer only if it formats.
-    """
-    if "loguru" not in sys.modules:
-        return False
-
-    words = _vocabulary.of(handler)
-    if words is None or "loguru" in words:
-        return True
-    return "getLogger" in words and any(getattr(it, "_handler", None) is handler for it in _loguru_sinks())
-
-
-def follows_recipe(handler: Any) -> bool:
-    """Returns whether a handler passes records to loguru even if it formats them first."""
-    names = getattr(getattr(handler.emit, "__code__", None), "co_names", ())
-    return _RECIPE_WORDS.issubset(names) and may_pass_on(handler)
-
-
 def watch_loguru(module: Any, warn: Callable[[str], None]) -> None:
-    """Calls `warn` once, when no sink takes a record of loguru to `logging` or logdrive. `module` is `loguru._handler`."""
+    """Calls `warn` once, when no sink takes a record of loguru to `logging` or logdrive. `module` is `loguru._logger`."""
     original = module.Handler.emit
     # The handlers for which that was last ruled out.
     checked: list[Any] = []
@@ -60,7 +37,7 @@ def watch_loguru(module: Any, warn: Callable[[str], None]) -> None:
         with contextlib.suppress(Exception):
             if (handlers := _loguru_levels.handlers()) != checked:
                 checked[:] = handlers
-                if not any(map(_is_followed, _loguru_sinks())):
+                if not any(map(_is_followed, _loguru_levels.sinks())):
                     _warn_once(_patches.LOGURU_EMIT, warn, _LOGURU_WARNING)
         return original(*arguments, **keywords)
 
@@ -105,8 +82,3 @@ def _is_followed(sink: Any) -> bool:
     names = getattr(getattr(function, "__code__", None), "co_names", ())
     used = [getattr(function, "__self__", None), *(function.__globals__.get(it) for it in names)]
     return "getLogger" in names or any(issubclass(type(it), (logging.Logger, _native.Logger)) for it in used)
-
-
-def _loguru_sinks() -> list[Any]:
-    """Returns loguru's wrappers of the current sinks."""
-    return [getattr(it, "_sink", None) for it in _loguru_levels.handlers()]

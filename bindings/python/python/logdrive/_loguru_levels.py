@@ -56,6 +56,11 @@ def handlers() -> list[Any]:
     return list(getattr(_core(), "handlers", {}).values())
 
 
+def sinks() -> list[Any]:
+    """Returns loguru's wrappers of the current sinks."""
+    return [getattr(it, "_sink", None) for it in handlers()]
+
+
 def _our_handlers() -> list[Any]:
     return [handler for handler in handlers() if isinstance(_target_of(handler), _native.RecordHandler)]
 

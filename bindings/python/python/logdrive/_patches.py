@@ -23,6 +23,7 @@ stays unless its end is listed:
 * STRUCTLOG: the methods of structlog's filtering logger, while there is a flight recorder or a
   temporary level.
 * STRUCTLOG_WRITE: the methods of structlog's own file loggers, from `follow` until it has warned of one.
+* LOGURU_LOG: `_log` of loguru's logger, for `follow`.
 * LOGURU_EMIT: `emit` of loguru's handlers, from `follow` until it has warned of them.
 
 The callbacks of `atexit` and `os.register_at_fork` replace nothing, and are not listed.
@@ -119,4 +120,5 @@ UVICORN = Patch()
 UWSGI = Patch()
 STRUCTLOG = Patch()
 STRUCTLOG_WRITE = Patch()
+LOGURU_LOG = Patch()
 LOGURU_EMIT = Patch()
