@@ -89,6 +89,7 @@ def test_loguru_finds_its_caller(programs, down):
 LOGURU = "from loguru import logger as log"
 STRUCTLOG = "import structlog; log = structlog.get_logger()"
 SINK = "from logdrive.loguru import Sink; log.add(Sink(url))"
+STREAM = "Stream = lambda to: type('Stream', (), {'write': lambda _, text: to(str(text)), 'flush': lambda _: None})()"
 # Each set-up, and the remedy that its warning names.
 SET_UPS = [
     (LOGURU, "logdrive.loguru.Sink"),
@@ -97,6 +98,10 @@ SET_UPS = [
     (f"{LOGURU}; {SINK}", None),
     (f"{LOGURU}; log.add(logging.StreamHandler())", None),
     (f"{LOGURU}; log.add(lambda line: logging.getLogger('app').warning(line))", None),
+    (f"{LOGURU}; (lambda to: log.add(lambda line: to.warning(line), enqueue=True))(logging.getLogger('app'))", None),
+    (f"{LOGURU}; {STREAM}; log.add(Stream(logging.warning))", None),
+    (f"{LOGURU}; {STREAM}; log.add(Stream(logdrive.Client(url).warning))", None),
+    (f"{STRUCTLOG}; {STREAM}; structlog.configure(logger_factory=structlog.WriteLoggerFactory(Stream(logging.warning)))", None),
     (STRUCTLOG, "structlog.stdlib.LoggerFactory"),
     (f"{STRUCTLOG}; structlog.configure(logger_factory=structlog.WriteLoggerFactory())", "structlog.stdlib.LoggerFactory"),
     (f"{STRUCTLOG}; structlog.stdlib.recreate_defaults()", None),
@@ -111,10 +116,13 @@ def test_a_library_that_logs_past_it_causes_one_line_at_once(programs, receiver,
         url = sys.argv[1]
         {"import loguru, structlog" * is_imported_first}
         logdrive.follow(url)
+        # Later records take the shortcut.
+        logging.warning("started")
         {set_up}
         log.warning("order")
         print("after the first", file=sys.stderr)
         log.warning("order")
+        {"log.complete()" * ("enqueue" in set_up)}
     """
     ended = run(programs, source, receiver.url(), PYTHONWARNINGS="error")
     warnings = warnings_of(ended)

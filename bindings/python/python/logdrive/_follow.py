@@ -292,7 +292,7 @@ def _start(follower: Follower) -> None:
     _uncaught.watch_for_follower(_send_uncaught, _observing.withdraw_shortcut)
     _imports.when_imported("multiprocessing.process", _cover_workers)
     _imports.when_imported("loguru._logger", _notice_loguru)
-    _imports.when_imported("structlog._output", lambda module: _libraries.watch_structlog(module, _warn))
+    _imports.when_imported("structlog._output", lambda module: _libraries.watch_structlog(module, _warn, _observing.withdraw_shortcut))
 
     # A parent delivers what its children leave only if it has a client, even if it never logs.
     atexit.register(_open_for_pool)
@@ -309,7 +309,7 @@ def _notice_loguru(module: Any) -> None:
     # A handler that has counted as a writer may pass its records on from now on.
     _observing.withdraw_shortcut()
     _passing.watch(module.Logger)
-    _libraries.watch_loguru(module, _warn)
+    _libraries.watch_loguru(module, _warn, _observing.withdraw_shortcut)
 
 
 def _arguments_for_worker() -> tuple[str, dict[str, Any], bool] | None:

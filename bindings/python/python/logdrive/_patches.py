@@ -22,7 +22,7 @@ stays unless its end is listed:
 * UWSGI: `uwsgi.post_fork_hook`, for a handler in the master of uWSGI.
 * STRUCTLOG: the methods of structlog's filtering logger, while there is a flight recorder or a
   temporary level.
-* STRUCTLOG_WRITE: the methods of structlog's own file loggers, from `follow` until it has warned of one.
+* STRUCTLOG_WRITE: the methods of structlog's own file loggers, from `follow` until their first line.
 * LOGURU_LOG: `_log` of loguru's logger, for `follow`.
 * LOGURU_EMIT: `emit` of loguru's handlers, from `follow` until it has warned of them.
 
