@@ -568,3 +568,27 @@ def test_a_hook_shows_the_message_only_if_it_always_passes_the_exception_on(prog
     hook = f"earlier = sys.excepthook\ndef hook(kind, error, trace):\n {body}\nsys.excepthook = hook"
     [record] = crash(programs, receiver, "", f"exec({hook!r})", "sys")
     assert (SECRET in repr(record)) == is_shown
+
+
+def test_an_earlier_hook_that_restores_that_of_python_still_hides_the_message(programs, receiver):
+    hook = "sys.excepthook = lambda *error: setattr(sys, 'excepthook', sys.__excepthook__)"
+    [record] = crash(programs, receiver, hook, "", "sys")
+    assert SECRET not in repr(record)
+
+
+@pytest.mark.parametrize("before", ["sys.excepthook = lambda *error: None", "sys.modules['coverage.execfile'] = sys"])
+def test_a_crash_that_a_runner_passes_to_the_hook_is_sent(programs, receiver, before):
+    after = "exec('try: fail()\\nexcept KeyError: sys.excepthook(*sys.exc_info()); sys.exit(1)')"
+    assert [it["value"] for it in crash(programs, receiver, before, after, "sys")] == ["uncaught exception"]
+
+
+@pytest.mark.parametrize("arguments", [["-i"], ["-c", "import code; code.interact(local=globals())"]])
+def test_a_typo_is_no_crash_beside_an_earlier_hook(receiver, arguments):
+    typed = f"""if True:
+        import code, logging, sys, logdrive
+        sys.excepthook = lambda kind, *_: print(kind.__name__)
+        logdrive.follow({receiver.url()!r})
+        logging.warning("typed")
+        code.InteractiveConsole().push("prnt(1)")\n\nprnt(1)\n1 +* 2\n"""
+    ended = subprocess.run([sys.executable, *arguments], input=typed, capture_output=True, text=True, timeout=PATIENCE_SECONDS)
+    assert (ended.stdout.count("Error"), receiver.messages()) == (3, ["typed"])

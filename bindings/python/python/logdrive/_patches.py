@@ -11,13 +11,13 @@ stays unless its end is listed:
 * GET_LOGGER: `getLogger` of the loggers' manager, while there is a temporary level.
 * FACTORY: the record factory, for a typed format if OpenTelemetry is installed, and for the middleware
   in front of a queue.
-* EXCEPTIONS: `threading.excepthook`, for `follow` or a flight recorder. `sys.excepthook`, only for a
-  flight recorder.
+* EXCEPTIONS: `threading.excepthook`, for `follow` or a flight recorder. `sys.excepthook`, for a
+  flight recorder, and for `follow` if it is not Python's own or the program runs under `coverage run`.
 * SHUTDOWN: `threading._shutdown`, for `follow`.
 * BOOTSTRAP: `BaseProcess._bootstrap` of `multiprocessing`, for `follow`.
 * `add_to_config`: an entry in `_config` of its processes, for `follow`.
-* `add_finder`: the first entry of `sys.meta_path`, for `follow`, which patches `multiprocessing`, loguru
-  and structlog only when they are imported.
+* `add_finder`: the first entry of `sys.meta_path`, for `follow`, which waits for the imports of
+  `multiprocessing`, loguru, structlog and coverage.
 * UVICORN: the name `signal` in `uvicorn.server`, for any client.
 * UWSGI: `uwsgi.post_fork_hook`, for a handler in the master of uWSGI.
 * STRUCTLOG: the methods of structlog's filtering logger, while there is a flight recorder or a

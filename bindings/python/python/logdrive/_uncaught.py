@@ -1,7 +1,7 @@
 """Ships the flight recorders at an uncaught exception, and passes that exception to `follow`.
 
-Only a flight recorder replaces `sys.excepthook`. Consoles and libraries behave differently once that
-is not Python's own, and prompts call it too. So `follow` reads `sys.last_value` when the main thread ends.
+Consoles and libraries behave differently once `sys.excepthook` is not Python's own. So `follow` wraps it only
+if it has been replaced already, and otherwise reads `sys.last_value` when the main thread ends.
 """
 
 from __future__ import annotations
@@ -14,13 +14,16 @@ import threading
 import traceback
 from collections.abc import Callable
 
-from logdrive import _native, _patches, _printing
+from logdrive import _imports, _native, _patches, _printing
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from typing import Any
 
-# The `id` of each exception that a thread's hook is reporting, until a handler gets a record with it.
+# The packages whose prompts pass their user's errors to `sys.excepthook`.
+_CONSOLES = ("code", "_pyrepl", "IPython")
+
+# The `id` of each exception that a hook is reporting, until a handler gets a record with it.
 _unlogged: set[int] = set()
 # By thread, the exception that a hook of the program's own is reporting.
 in_own_hook: dict[int, BaseException] = {}
@@ -51,6 +54,11 @@ def watch_for_follower(send: Callable[[logging.LogRecord], None], observe_all: C
     """
     global _send, _observe_all, _first_hook
     _send, _observe_all, _first_hook = send, observe_all, sys.excepthook
+    if sys.excepthook is not sys.__excepthook__:
+        _hook(sys)
+    # `coverage run` catches a crash and calls the hook, which leaves no other sign.
+    _imports.when_imported("coverage.execfile", lambda _: _hook(sys))
+
     _hook(threading)
     _hook_shutdown()
     # eventlet replaces the other hook.
@@ -74,7 +82,7 @@ def _hook(module: Any) -> None:
         if _has_recorder:
             dump_if_failure(error)
 
-        if module is sys:
+        if module is sys and _is_at_prompt(error):
             earlier_hook(*arguments)
         else:
             _report(error, earlier_hook, arguments)
@@ -82,9 +90,17 @@ def _hook(module: Any) -> None:
     _patches.EXCEPTIONS.install(module, "excepthook", hook)
 
 
+def _is_at_prompt(error: BaseException | None) -> bool:
+    """Returns whether `sys.excepthook` has been called for a command that somebody has typed."""
+    callers = (str(frame.f_globals.get("__name__")) for frame, _ in traceback.walk_stack(sys._getframe()))
+    if any(it.partition(".")[0] in _CONSOLES for it in callers):
+        return True
+    return hasattr(sys, "ps1") and not (isinstance(error, BaseException) and _has_ended_program(error))
+
+
 def _report(error: BaseException | None, hook: Callable[..., object], arguments: tuple[object, ...]) -> None:
-    """Calls the program's hook for a thread, and sends the exception unless that has logged it."""
-    if _observe_all is None or error is None:
+    """Calls the program's hook, and sends the exception unless that has logged it."""
+    if _observe_all is None or error is None or error is _logged_last:
         hook(*arguments)
         return
 
