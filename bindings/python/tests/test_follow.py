@@ -7,6 +7,7 @@ import logging
 import logging.handlers
 import multiprocessing
 import os
+import pickle
 import queue
 import signal
 import subprocess
@@ -592,3 +593,14 @@ def test_a_typo_is_no_crash_beside_an_earlier_hook(receiver, arguments):
         code.InteractiveConsole().push("prnt(1)")\n\nprnt(1)\n1 +* 2\n"""
     ended = subprocess.run([sys.executable, *arguments], input=typed, capture_output=True, text=True, timeout=PATIENCE_SECONDS)
     assert (ended.stdout.count("Error"), receiver.messages()) == (3, ["typed"])
+
+
+@pytest.mark.parametrize("end", ["os._exit(1)", "logdrive.follow().flush(50), os.kill(os.getpid(), 9)"])
+def test_a_crash_is_sent_if_its_hook_ends_the_process(programs, receiver, end):
+    after = f"import os; sys.excepthook = lambda *error, earlier=sys.excepthook: (earlier(*error), {end})"
+    crash(programs, receiver, "", after, "sys")
+    assert receiver.drained().count("uncaught exception") == 1
+
+
+def test_the_function_that_ends_a_process_can_still_be_pickled(follower):
+    assert pickle.loads(pickle.dumps(os._exit)) is os._exit

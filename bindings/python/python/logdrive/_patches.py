@@ -14,6 +14,7 @@ stays unless its end is listed:
 * EXCEPTIONS: `threading.excepthook`, for `follow` or a flight recorder. `sys.excepthook`, for a
   flight recorder, and for `follow` if it is not Python's own or the program runs under `coverage run`.
 * SHUTDOWN: `threading._shutdown`, for `follow`.
+* EXIT: `os._exit`, for `follow`.
 * BOOTSTRAP: `BaseProcess._bootstrap` of `multiprocessing`, for `follow`.
 * `add_to_config`: an entry in `_config` of its processes, for `follow`.
 * `add_finder`: the first entry of `sys.meta_path`, for `follow`, which waits for the imports of
@@ -115,6 +116,7 @@ GET_LOGGER = Patch()
 FACTORY: Callable[[Any], None] = logging.setLogRecordFactory
 EXCEPTIONS = Patch()
 SHUTDOWN = Patch()
+EXIT = Patch()
 BOOTSTRAP = Patch()
 UVICORN = Patch()
 UWSGI = Patch()

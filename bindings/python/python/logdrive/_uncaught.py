@@ -7,6 +7,7 @@ if it has been replaced already, and otherwise reads `sys.last_value` when the m
 from __future__ import annotations
 
 import atexit
+import contextlib
 import logging
 import os
 import sys
@@ -61,8 +62,9 @@ def watch_for_follower(send: Callable[[logging.LogRecord], None], observe_all: C
 
     _hook(threading)
     _hook_shutdown()
+    _hook_exit()
     # eventlet replaces the other hook.
-    atexit.register(_send_last)
+    atexit.register(send_last)
 
 
 def dump_if_failure(error: BaseException | None) -> None:
@@ -125,7 +127,7 @@ def _hook_shutdown() -> None:
 
     def shutdown() -> None:
         try:
-            _send_last()
+            send_last()
         finally:
             try:
                 original()
@@ -136,12 +138,26 @@ def _hook_shutdown() -> None:
     _patches.SHUTDOWN.install(threading, "_shutdown", shutdown)
 
 
+def _hook_exit() -> None:
+    """A hook may end the process at once, so that other threads do not keep it alive."""
+    original = os._exit
+
+    def _exit(status: int) -> None:
+        with contextlib.suppress(Exception):
+            send_last()
+        original(status)
+
+    # pickle finds a function by these names.
+    _exit.__module__, _exit.__qualname__ = "os", "_exit"
+    _patches.EXIT.install(os, "_exit", _exit)
+
+
 def _hide_own_frame(error: BaseException) -> None:
     """Removes the frame that has caught an exception from its traceback, which will be printed."""
     error.__traceback__ = error.__traceback__ and error.__traceback__.tb_next
 
 
-def _send_last() -> None:
+def send_last() -> None:
     """Sends the exception that has ended the main thread, once."""
     error = _unlogged_last()
     if error is not None:
