@@ -16,6 +16,8 @@ _PLAIN_PACKAGES = ("apport_python_hook", "exceptiongroup", "logdrive", "rich", "
 _EARLIER_HOOKS = ("earlier_hook", "old_excepthook", "_original_except_hook")
 # Those of `sys.excepthook`: the type, the exception and the traceback.
 _ARGUMENT_COUNT = 3
+# These instructions change neither the arguments of a call nor a condition.
+_NEUTRAL_OPERATIONS = ("PUSH_NULL", "PRECALL", "TO_BOOL", "NOT_TAKEN")
 
 
 def is_plain(hook: object) -> bool:
@@ -89,8 +91,15 @@ def _names_called_with_arguments(function: FunctionType, is_method: bool) -> lis
     loaded: list[Any] = []
     # The instructions before this offset may be skipped.
     certain_from = 0
+    # Those before this one run only for Ctrl-C, which is never sent.
+    skipped_until = 0
+    # The value of the condition that has just been computed, if that is known.
+    condition: bool | None = None
     for instruction in dis.get_instructions(code):
         operation = instruction.opname
+        if instruction.offset < skipped_until or operation in _NEUTRAL_OPERATIONS:
+            continue
+
         # Some instructions have two operands.
         operands = instruction.argval if type(instruction.argval) is tuple else (instruction.argval,)
         is_certain = instruction.offset >= certain_from
@@ -98,13 +107,38 @@ def _names_called_with_arguments(function: FunctionType, is_method: bool) -> lis
         if is_changed or operation.startswith(("RETURN", "RAISE")):
             break
 
-        if instruction.opcode in dis.hasjrel or instruction.opcode in dis.hasjabs:
+        known = condition
+        condition = _test_for_interrupt(instruction, loaded, parameters)
+        if known is not None and operation.startswith("POP_JUMP"):
+            skipped_until = instruction.argval if operation.endswith(str(known).upper()) else 0
+        elif instruction.opcode in dis.hasjrel or instruction.opcode in dis.hasjabs:
             certain_from = max(certain_from, instruction.argval)
         elif operation.startswith("LOAD"):
             loaded += operands if is_certain and operation != "LOAD_CONST" else [None]
-        elif operation.startswith("CALL") and loaded[-len(parameters) :] == parameters:
+        elif operation.startswith("CALL") and loaded[-2:-1] == ["with_traceback"]:
+            # The method returns its exception.
+            del loaded[-2:]
+        elif operation.startswith("CALL") and _has_exception(loaded[-len(parameters) :], parameters):
             names += loaded[-len(parameters) - 1 : -len(parameters)]
             loaded = []
-        elif operation not in ("PUSH_NULL", "PRECALL"):
+        else:
             loaded = []
     return names
+
+
+def _test_for_interrupt(instruction: Any, loaded: list[Any], parameters: list[str]) -> bool | None:
+    """Returns the result for any other exception, if an instruction compares a parameter with `KeyboardInterrupt`."""
+    if loaded[-1:] != ["KeyboardInterrupt"] or not any(it in parameters for it in loaded[-2:-1]):
+        return None
+
+    if instruction.opname.startswith("CALL"):
+        return False if loaded[-3:-2] in (["issubclass"], ["isinstance"]) else None
+    if instruction.opname == "IS_OP":
+        # The operand is 1 for `is not`.
+        return bool(instruction.arg)
+    return {"==": False, "!=": True}.get(instruction.argval) if instruction.opname == "COMPARE_OP" else None
+
+
+def _has_exception(arguments: list[Any], parameters: list[str]) -> bool:
+    """The traceback may differ, because it does not have the message."""
+    return len(arguments) == len(parameters) and arguments[:2] == parameters[:2]

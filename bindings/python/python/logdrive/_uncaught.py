@@ -14,6 +14,7 @@ import sys
 import threading
 import traceback
 from collections.abc import Callable
+from types import TracebackType
 
 from logdrive import _imports, _native, _patches, _printing
 
@@ -229,7 +230,7 @@ def _is_in_hook_for(error: BaseException) -> bool:
 
 def _has_ended_program(error: BaseException) -> bool:
     """pytest and interactive shells also put the exceptions that they catch in `sys.last_value`."""
-    trace = error.__traceback__
+    trace = _trace_of(error)
     if trace is None:
         # A program that does not compile has no frame.
         return isinstance(error, SyntaxError) and _is_program(error.filename)
@@ -238,6 +239,12 @@ def _has_ended_program(error: BaseException) -> bool:
     is_outermost = frame.f_back is None and frame.f_globals.get("__name__") in ("__main__", "runpy")
     is_typed = hasattr(sys, "ps1") and frame.f_code.co_filename.startswith("<stdin")
     return is_outermost and not is_typed
+
+
+def _trace_of(error: BaseException) -> TracebackType | None:
+    """A hook may have removed the traceback from the exception."""
+    is_last = error is vars(sys).get("last_value")
+    return error.__traceback__ or (vars(sys).get("last_traceback") if is_last else None)
 
 
 def _is_program(file: str | None) -> bool:
