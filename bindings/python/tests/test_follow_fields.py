@@ -5,6 +5,8 @@ import hashlib
 import json
 import logging
 import logging.handlers
+import os
+import pickle
 import queue
 import random
 import sys
@@ -123,13 +125,52 @@ def test_an_object_is_sent_as_the_line_shows_it(follower, log):
 
 
 def test_a_masked_number_is_not_found_in_the_time(follower, log):
-    class Hiding(logging.Formatter):
+    class Starring(logging.Formatter):
         def format(self, record):
             return f"2027-01-04 10:00:00,123 {record.msg} {'*' * len(str(record.code))}"
 
-    console(log, Hiding())
+    console(log, Starring())
     log.info("paid", extra={"code": 123})
     assert only(follower) == ("paid", {})
+
+
+class Hiding(logging.Formatter):
+    """Shows stars for the extras whose names it learns only when it runs."""
+
+    def format(self, record):
+        return super().format(record) + " ****" * hasattr(record, "auth_" + os.environ["HIDDEN"])
+
+
+@pytest.mark.parametrize("change", ["name", "format", "nested format"])
+def test_what_a_formatter_reads_counts_for_each_record(follower, log, monkeypatch, change):
+    monkeypatch.setenv("HIDDEN", "nothing")
+    formatter = Hiding() if change == "name" else Masking()
+    console(log, formatter)
+    log.info("first", extra={"auth_token": "public"})
+    assert only(follower) == ("first", {"auth_token": "public"})
+
+    if change == "name":
+        monkeypatch.setenv("HIDDEN", "token")
+    elif change == "format":
+        formatter._style._fmt = "%(message)s [%(auth_token)s]"
+    else:
+        formatter.formatMessage = logging.StrFormatStyle("{message} [{auth_token}]").format
+    log.info("paid", extra={"auth_token": SECRET, "user": "ada"})
+    assert only(follower) == ("paid", {"user": "ada"})
+
+
+def test_a_formatter_can_copy_and_pickle_its_record(follower, log):
+    class Copying(logging.Formatter):
+        def format(self, record):
+            self.copy = self.duplicate(record)
+            return super().format(self.copy)
+
+    formatter = Copying()
+    console(log, formatter)
+    # What a formatter does with a pickle cannot be observed.
+    for formatter.duplicate, attributes in [(copy.copy, {"user": "ada"}), (lambda it: pickle.loads(pickle.dumps(it)), {})]:
+        log.info("paid", extra={"user": "ada"})
+        assert only(follower) == ("paid", attributes) and b"logdrive._" not in pickle.dumps(formatter.copy)
 
 
 def test_the_formatter_of_a_queue_still_hides_extras(follower, log):

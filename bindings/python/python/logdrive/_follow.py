@@ -32,6 +32,8 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from typing import Any
 
+    from logdrive._reading import Reads
+
 # `logdrive.pth` and `_logdrive_start` name it too. It does not start with `LOGDRIVE_`, because programs
 # in other languages share the environment, and take such a variable for a mistyped option.
 _VARIABLE = "PYTHON_LOGDRIVE_URL"
@@ -66,7 +68,7 @@ def follow(url: str | None = None, *, required: bool = True, **options: Any) -> 
 
     With the option `follow.fields`, such a line only tells what is masked. If it has the message
     unchanged, that is sent with the exception as the line shows it. An extra is omitted if the formatter
-    can read it, and the line does not show it unchanged. The members of a JSON line become the attributes.
+    has read it, and the line does not show it unchanged. The members of a JSON line become the attributes.
     A handler that does not format a record then does not count, and is named in one line.
 
     A record is left to a `Handler` that sends it to the same address, spelled alike. The handlers of
@@ -204,15 +206,15 @@ class _Output(Handler):
 
             self._shown = _shown
 
-    def send_line(self, record: logging.LogRecord, line_of: Callable[[logging.LogRecord], object], writer: Any = None) -> None:
+    def send_line(self, record: logging.LogRecord, line_of: Callable[[logging.LogRecord], object], reads: Reads | None = None) -> None:
         """Sends a record with another handler's line as its message, or the fields that this line allows.
 
-        `writer` is that handler, if the line is all its own work.
+        `reads` is what its formatter has read, if the line is all its own work.
         """
         try:
             line = _formatting.without_colours(_formatting.text(line_of(record)))
             scan = self._scan_for(record)
-            shown = None if self._shown is None else self._shown.of_line(record, line, writer, scan)
+            shown = None if self._shown is None else self._shown.of_line(record, line, reads, scan)
             if scan is not None:
                 line = scan(line)
         except Exception:

@@ -9,6 +9,7 @@ from collections.abc import Callable
 from logging import LogRecord
 
 from logdrive import _formatting, _patches, _roles
+from logdrive._reading import Reads
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -39,20 +40,20 @@ class _Format:
         self.own = own
         self.original = own or type(handler).format.__get__(handler)
         # By the `id` of `relativeCreated`, which the copies of a record share.
-        self.lines: dict[int, object] = {}
+        self.watches: dict[int, Watch] = {}
 
     def __call__(self, record: LogRecord, *arguments: Any, **keywords: Any) -> object:
-        line = self.original(record, *arguments, **keywords)
-        key = id(getattr(record, "relativeCreated", None))
-        if key in self.lines:
-            self.lines[key] = line
-        return line
+        watch = self.watches.get(id(getattr(record, "relativeCreated", None)))
+        if watch is None:
+            return self.original(record, *arguments, **keywords)
+        return watch.keep_line(lambda it: self.original(it, *arguments, **keywords), record)
 
 
 class Watch:
     """Lasts while a handler has a record."""
 
-    def __init__(self, handler: Any, record: LogRecord) -> None:
+    def __init__(self, handler: Any, record: LogRecord, notes_reads: bool) -> None:
+        self.reads = Reads() if notes_reads else None
         self._handler = handler
         self._key = id(record.relativeCreated)
         self._had_message = hasattr(record, "message")
@@ -60,15 +61,20 @@ class Watch:
 
         current = vars(handler).get("format")
         self._format = current if isinstance(current, _Format) else _Format(handler, current)
-        self._format.lines[self._key] = None
+        self._format.watches[self._key] = self
         _patches.FORMAT.set(handler, self._format)
+
+    def keep_line(self, format: Callable[[LogRecord], object], record: LogRecord) -> object:
+        """Returns and keeps `format(record)`."""
+        self._line = format(record) if self.reads is None else self.reads.observe(format, record)
+        return self._line
 
     def end(self, record: LogRecord) -> bool:
         """Returns whether the handler has formatted the record."""
-        self._line = self._format.lines.pop(self._key, None)
+        self._format.watches.pop(self._key, None)
         # Otherwise another thread has just removed it.
         is_in_place = vars(self._handler).get("format") is self._format
-        if is_in_place and not self._format.lines:
+        if is_in_place and not self._format.watches:
             _patches.FORMAT.set(self._handler, self._format.own)
 
         # A handler may call its formatter directly, which gives the record the attribute `message`.
@@ -82,7 +88,7 @@ class Watch:
 
     def line_of(self, record: LogRecord) -> object:
         """Returns the handler's line, and makes it if `format` was not seen to."""
-        return self._format.original(_formatting.copied(record)) if self._line is None else self._line
+        return self.keep_line(self._format.original, _formatting.copied(record)) if self._line is None else self._line
 
 
 def format_of(handler: Any) -> Any:

@@ -5,6 +5,7 @@ stays unless its end is listed:
 
 * HANDLE: `logging.Handler.handle`, from `follow` until `stop`.
 * FORMAT: `format` of one handler, while it has a record of which `follow` needs the line.
+* The class of one record, while such a `format` has it, for `follow.fields` and before the follower opens (see `_reading`).
 * LOG: `logging.Logger._log`, for `accelerate` and `basicConfig`.
 * LEVEL_METHODS: `Logger.debug` and the like and `LoggerAdapter.log`, while there is a flight recorder
   or a temporary level for a source file.

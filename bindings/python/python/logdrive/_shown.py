@@ -1,7 +1,7 @@
 """Recovers a record's fields from a formatter's line, for the option `follow.fields`.
 
 The line is all that is known to be safe. So a value is kept only if the line has it unchanged, or if
-it is an extra that the formatter has no way to read.
+it is an extra that the formatter has not read.
 """
 
 from __future__ import annotations
@@ -13,16 +13,16 @@ import traceback
 from collections.abc import Callable
 from logging import LogRecord
 
-from logdrive import _events, _formatting, _lines, _originals, _vocabulary
+from logdrive import _events, _formatting
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from typing import Any
 
+    from logdrive._reading import Reads
+
 # The members of a JSON line that may hold its message, in this order.
 _MESSAGE_NAMES = ("message", "msg", "event")
-# With one of these, a formatter's code can read extras whose names it does not contain.
-_WORDS_FOR_ALL = frozenset(("__dict__", "vars", "dir", "getmembers"))
 # structlog's own, which are never sent.
 _INTERNAL_NAMES = ("_logger", "_name")
 # What may stand between a name and its value.
@@ -35,15 +35,15 @@ _remove_times = re.compile(r"(?:\d{4}-\d\d-\d\d[ T])?\d\d:\d\d:\d\d(?:[.,]\d+)?"
 _find_words = re.compile(r"\w{4,}").findall
 
 
-def of_line(given: LogRecord, line: str, handler: Any, scan: Callable[[str], str] | None) -> LogRecord | None:
+def of_line(given: LogRecord, line: str, reads: Reads | None, scan: Callable[[str], str] | None) -> LogRecord | None:
     """Returns the record to send in place of a line, or None if the line itself is to be sent.
 
-    `handler` has made the line, and is None if something else may have masked the record too. `scan`
+    `reads` is None if something else may have masked the record too. `scan`
     applies the option `redact` to a text.
     """
     try:
         shown = _of_json(given, line, scan)
-        return _of_text(given, line, handler, scan) if shown is None and handler is not None else shown
+        return _of_text(given, line, reads, scan) if shown is None and reads is not None else shown
     except Exception:
         # The formatter may have left a record that cannot be formatted again, or a value's `repr` fails.
         return None
@@ -87,7 +87,7 @@ def _of_json(given: LogRecord, line: str, scan: Callable[[str], str] | None) -> 
     return record
 
 
-def _of_text(given: LogRecord, line: str, handler: Any, scan: Callable[[str], str] | None) -> LogRecord | None:
+def _of_text(given: LogRecord, line: str, reads: Reads, scan: Callable[[str], str] | None) -> LogRecord | None:
     """Returns a record without what the line may mask, or None unless the line has the message unchanged."""
     record = _formatting.copied(_events.unpacked(given))
     own_message = record.getMessage()
@@ -99,7 +99,7 @@ def _of_text(given: LogRecord, line: str, handler: Any, scan: Callable[[str], st
     hidden = _keep_shown_exception(record, line, after)
     if not _has_text(line, record.stack_info):
         record.stack_info = None
-    _keep_safe_extras(record, _remove_times("", f"{before}\n{after}"), _words_of(handler), hidden)
+    _keep_safe_extras(record, _remove_times("", f"{before}\n{after}"), reads, hidden)
 
     if scan is not None:
         message = scan(message)
@@ -181,20 +181,7 @@ def _has_text(line: str, text: str | None) -> bool:
     return bool(text) and " ".join(str(text).split()) in " ".join(line.split())
 
 
-def _words_of(handler: Any) -> frozenset[str] | None:
-    """Returns the names that a handler's formatting may read, or None if it may read all."""
-    is_standard = getattr(_lines.format_of(handler), "__func__", None) is _originals.STANDARD_FORMAT
-    owners = [handler.formatter or _originals.default_formatter(), *([] if is_standard else [handler])]
-
-    words: frozenset[str] = frozenset()
-    for found in map(_vocabulary.of, owners):
-        if found is None or not found.isdisjoint(_WORDS_FOR_ALL):
-            return None
-        words = words | found if words else found
-    return words
-
-
-def _keep_safe_extras(record: LogRecord, rest: str, words: frozenset[str] | None, hidden: list[str]) -> None:
+def _keep_safe_extras(record: LogRecord, rest: str, reads: Reads, hidden: list[str]) -> None:
     """`rest` is the line without its message, and `hidden` has the texts that it may mask."""
     fields = vars(record)
     extras = [(fields, name) for name in fields if name not in _formatting.STANDARD_FIELDS and name not in _INTERNAL_NAMES]
@@ -202,11 +189,11 @@ def _keep_safe_extras(record: LogRecord, rest: str, words: frozenset[str] | None
     if type(fields.get("extra")) is dict:
         nested = fields["extra"] = fields["extra"].copy()
         extras = [it for it in extras if it[1] != "extra"] + [(nested, name) for name in nested]
-        words = None if words is None or "extra" in words else words
 
     unread = []
     for owner, name in extras:
-        if words is not None and not _may_read(words, str(name)) and f"{name}=" not in rest:
+        is_read = reads.includes(str(name) if owner is fields else "extra")
+        if not is_read and f"{name}=" not in rest:
             unread.append((owner, name))
         elif (text := _shown_text(rest, str(name), owner[name])) is None:
             hidden.append(_formatting.text(owner.pop(name)))
@@ -219,10 +206,6 @@ def _keep_safe_extras(record: LogRecord, rest: str, words: frozenset[str] | None
     for owner, name in unread if secrets else ():
         if not secrets.isdisjoint(_find_words(_formatting.text(owner[name]))):
             del owner[name]
-
-
-def _may_read(words: frozenset[str], name: str) -> bool:
-    return name in words or (not name.isidentifier() and words.issuperset(re.findall(r"\w+", name)))
 
 
 def _shown_text(rest: str, name: str, value: object) -> str | None:
