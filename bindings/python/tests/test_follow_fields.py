@@ -173,6 +173,23 @@ def test_a_formatter_can_copy_and_pickle_its_record(follower, log):
         assert only(follower) == ("paid", attributes) and b"logdrive._" not in pickle.dumps(formatter.copy)
 
 
+@pytest.mark.parametrize("prefix", ["@cee:", "12:00 INFO "])
+def test_a_json_line_may_have_a_prefix(follower, log, prefix):
+    class Prefixed(Json):
+        def format(self, record):
+            return prefix + super().format(record)
+
+    console(log, Prefixed())
+    log.info("paid", extra={"user": "ada", "omitted": SECRET})
+    assert only(follower) == ("paid", {"event": "sale", "user": "ada"})
+
+
+def test_a_line_of_text_may_end_with_json(follower, log):
+    console(log, Masking("%(message)s %(body)s"))
+    log.info("card %s", SECRET, extra={"body": '{"event": "sale"}'})
+    assert only(follower) == ('card **** {"event": "sale"}', {})
+
+
 def test_the_formatter_of_a_queue_still_hides_extras(follower, log):
     log.addHandler(queued := logging.handlers.QueueHandler(queue.Queue()))
     queued.setFormatter(Masking("%(message)s %(card)s"))

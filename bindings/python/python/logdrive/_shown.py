@@ -69,11 +69,14 @@ def of_message(given: LogRecord, scan: Callable[[str], str] | None) -> LogRecord
 
 def _of_json(given: LogRecord, line: str, scan: Callable[[str], str] | None) -> LogRecord | None:
     """Returns a record that has only the members of a JSON object, or None for any other line."""
+    own_message = getattr(given, "message", None) or given.getMessage()
     members = _members(line)
+    if members is None:
+        members = _members_behind_prefix(line, own_message)
     if members is None:
         return None
 
-    message = _pop_message(members, getattr(given, "message", None) or given.getMessage())
+    message = _pop_message(members, own_message)
     if scan is not None:
         members, line, message = _scanned(members, scan), scan(line), message and scan(message)
 
@@ -115,6 +118,17 @@ def _members(line: object) -> dict[str, Any] | None:
         with contextlib.suppress(ValueError, RecursionError):
             return dict(json.loads(line))
     return None
+
+
+def _members_behind_prefix(line: str, message: str) -> dict[str, Any] | None:
+    """Returns the object that ends a line, as after `@cee: `, unless it is only a part of a line of text."""
+    prefix, brace, rest = line.partition("{")
+    members = _members(brace + rest)
+    if members is None or brace + rest in message:
+        return None
+
+    has_masked_message = len(prefix.split()) == 1 and message not in prefix and not members.keys().isdisjoint(_MESSAGE_NAMES)
+    return members if has_masked_message or message in members.values() else None
 
 
 def _scanned(value: Any, scan: Callable[[str], str]) -> Any:
