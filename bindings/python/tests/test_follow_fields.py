@@ -190,6 +190,12 @@ def test_a_line_of_text_may_end_with_json(follower, log):
     assert only(follower) == ('card **** {"event": "sale"}', {})
 
 
+def test_a_masked_value_is_found_within_a_word_of_another_extra(follower, log):
+    console(log, Masking("%(message)s %(token)s"))
+    log.info("paid", extra={"token": SECRET, "headers": {"authorization": f"Bearer_{SECRET}"}, "user": "ada"})
+    assert only(follower) == ("paid", {"user": "ada"})
+
+
 def test_the_formatter_of_a_queue_still_hides_extras(follower, log):
     log.addHandler(queued := logging.handlers.QueueHandler(queue.Queue()))
     queued.setFormatter(Masking("%(message)s %(card)s"))

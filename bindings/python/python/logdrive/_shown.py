@@ -218,7 +218,8 @@ def _keep_safe_extras(record: LogRecord, rest: str, reads: Reads, hidden: list[s
     # Another extra may repeat a masked value.
     secrets = {word for text in hidden for word in _find_words(text) if word not in rest}
     for owner, name in unread if secrets else ():
-        if not secrets.isdisjoint(_find_words(_formatting.text(owner[name]))):
+        text = _formatting.text(owner[name])
+        if any(it in text for it in secrets):
             del owner[name]
 
 
