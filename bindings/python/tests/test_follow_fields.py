@@ -196,6 +196,15 @@ def test_a_masked_value_is_found_within_a_word_of_another_extra(follower, log):
     assert only(follower) == ("paid", {"user": "ada"})
 
 
+def test_redact_applies_to_an_extra_that_repeats_a_listed_one(log):
+    follower = logdrive.follow("memory://?follow.fields=true&redact=card")
+    console(log, Coloured("%(message)s %(card)s"))
+    log.info("paid", extra={"card": SECRET, "copy": SECRET})
+    record = only(follower)
+    follower.stop()
+    assert record == ("paid", {"card": "[REDACTED]", "copy": "[REDACTED]"})
+
+
 def test_the_formatter_of_a_queue_still_hides_extras(follower, log):
     log.addHandler(queued := logging.handlers.QueueHandler(queue.Queue()))
     queued.setFormatter(Masking("%(message)s %(card)s"))

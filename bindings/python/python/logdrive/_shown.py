@@ -107,6 +107,8 @@ def _of_text(given: LogRecord, line: str, reads: Reads, scan: Callable[[str], st
     if scan is not None:
         message = scan(message)
         record.exc_text = record.exc_text and scan(record.exc_text)
+        fields = vars(record)
+        fields.update({name: _scanned(fields[name], scan) for name in fields.keys() - _formatting.STANDARD_FIELDS})
     # Otherwise the record keeps its template.
     if message != own_message:
         record.msg, record.args = message, None
