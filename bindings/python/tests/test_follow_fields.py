@@ -205,6 +205,13 @@ def test_redact_applies_to_an_extra_that_repeats_a_listed_one(log):
     assert record == ("paid", {"card": "[REDACTED]", "copy": "[REDACTED]"})
 
 
+@pytest.mark.parametrize("formatter", [Masking("%(message)s %(count)05d %(time).2f s"), Masking("{message} {count:05d} {time:.2f}", style="{")])
+def test_a_padded_or_rounded_number_is_sent_as_the_line_shows_it(follower, log, formatter):
+    console(log, formatter)
+    log.info("paid", extra={"count": 7, "time": 1.2345})
+    assert only(follower) == ("paid", {"count": "00007", "time": "1.23"})
+
+
 def test_the_formatter_of_a_queue_still_hides_extras(follower, log):
     log.addHandler(queued := logging.handlers.QueueHandler(queue.Queue()))
     queued.setFormatter(Masking("%(message)s %(card)s"))

@@ -212,7 +212,10 @@ def _keep_safe_extras(record: LogRecord, rest: str, reads: Reads, hidden: list[s
         if not is_read and f"{name}=" not in rest:
             unread.append((owner, name))
         elif (text := _shown_text(rest, str(name), owner[name])) is None:
-            hidden.append(_formatting.text(owner.pop(name)))
+            value = owner.pop(name)
+            hidden.append(_formatting.text(value))
+            if (number := _shown_number(rest, str(name), value, reads)) is not None:
+                owner[name] = number
         elif not _is_literal(owner[name]):
             # Its `repr` may mask what its `str` or its members show.
             owner[name] = text
@@ -233,6 +236,17 @@ def _shown_text(rest: str, name: str, value: object) -> str | None:
         if any(_has_whole(rest, label + shown) for label in labels):
             return shown
     return None
+
+
+def _shown_number(rest: str, name: str, value: object, reads: Reads) -> str | None:
+    """Returns a number as the line has it, if a format such as `%(name).2f` has padded or rounded it."""
+    if type(value) not in (int, float):
+        return None
+
+    formats = "\n".join(reads.formats)
+    texts = [f"%{it}" % value for it in re.findall(rf"%\({re.escape(name)}\)([-#0 +.\d]*[a-zA-Z])", formats)]
+    texts += [format(value, it) for it in re.findall(rf"{{{re.escape(name)}:([^{{}}]*)}}", formats)]
+    return next((it.strip() for it in texts if _has_whole(rest, it.strip())), None)
 
 
 def _has_whole(line: str, part: str) -> bool:
