@@ -212,6 +212,18 @@ def test_a_padded_or_rounded_number_is_sent_as_the_line_shows_it(follower, log, 
     assert only(follower) == ("paid", {"count": "00007", "time": "1.23"})
 
 
+@pytest.mark.parametrize("form", ["text", "otel"])
+def test_a_nested_member_stays_json(receiver, log, form):
+    follower = logdrive.follow(receiver.url(format=form, redact="pin", **{"follow.fields": "true"}))
+    console(log, Json())
+    log.info("paid", extra={"user": {"roles": [None, True], "pin": "sesame"}})
+    assert follower.stop(50)
+
+    [record] = receiver.records()
+    user = json.loads(record["attributes"]["user"]) if form == "text" else json.loads(record["value"])["user"]
+    assert user == {"roles": [None, True], "pin": "[REDACTED]"}
+
+
 def test_the_formatter_of_a_queue_still_hides_extras(follower, log):
     log.addHandler(queued := logging.handlers.QueueHandler(queue.Queue()))
     queued.setFormatter(Masking("%(message)s %(card)s"))

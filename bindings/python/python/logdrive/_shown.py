@@ -13,7 +13,7 @@ import traceback
 from collections.abc import Callable
 from logging import LogRecord
 
-from logdrive import _events, _formatting
+from logdrive import _events, _formatting, _values
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -28,6 +28,7 @@ _INTERNAL_NAMES = ("_logger", "_name")
 # What may stand between a name and its value.
 _SEPARATORS = ("=", ": ", "': ", '": ')
 _SCALARS = (str, int, float, bool, type(None))
+_JSON_KINDS: dict[type, type] = {dict: _values.JsonObject, list: _values.JsonArray}
 
 # A masked number must not be taken for a part of the line's time.
 _remove_times = re.compile(r"(?:\d{4}-\d\d-\d\d[ T])?\d\d:\d\d:\d\d(?:[.,]\d+)?").sub
@@ -63,7 +64,7 @@ def of_message(given: LogRecord, scan: Callable[[str], str] | None) -> LogRecord
         record.msg, record.args = message, None
 
     own = vars(record).get("extra", {})
-    vars(record)["extra"] = members | (own if type(own) is dict else {"extra": own})
+    vars(record)["extra"] = _kept_as_json(members) | (own if type(own) is dict else {"extra": own})
     return record
 
 
@@ -85,8 +86,9 @@ def _of_json(given: LogRecord, line: str, scan: Callable[[str], str] | None) -> 
     for name in fields.keys() - _formatting.STANDARD_FIELDS:
         del fields[name]
 
-    fields.update(msg=line if message is None else message, args=None, stack_info=None, extra=members)
+    fields.update(msg=line if message is None else message, args=None, stack_info=None)
     _take_trace(record, members, line)
+    fields["extra"] = _kept_as_json(members)
     return record
 
 
@@ -131,6 +133,10 @@ def _members_behind_prefix(line: str, message: str) -> dict[str, Any] | None:
 
     has_masked_message = len(prefix.split()) == 1 and message not in prefix and not members.keys().isdisjoint(_MESSAGE_NAMES)
     return members if has_masked_message or message in members.values() else None
+
+
+def _kept_as_json(members: dict[str, Any]) -> dict[str, Any]:
+    return {name: _JSON_KINDS[type(value)](value) if type(value) in _JSON_KINDS else value for name, value in members.items()}
 
 
 def _scanned(value: Any, scan: Callable[[str], str]) -> Any:

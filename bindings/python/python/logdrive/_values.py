@@ -44,6 +44,23 @@ _STANDARD_REPRS = [
 _NAMED_TUPLE_REPR = getattr(collections.namedtuple("_Empty", ()).__repr__, "__code__", object())
 
 
+class _JsonText:
+    """A nested member of a JSON line stays JSON where it becomes text."""
+
+    def __str__(self) -> str:
+        import json
+
+        return json.dumps(self, ensure_ascii=False)
+
+
+class JsonObject(_JsonText, dict[str, object]):
+    """An object within a JSON line."""
+
+
+class JsonArray(_JsonText, list[object]):
+    """An array within a JSON line."""
+
+
 def to_builtin(value: Any) -> object:
     """Returns the equivalent built-in value, or `value` itself if there is none."""
     kind = value.__class__
@@ -70,7 +87,7 @@ def to_builtin(value: Any) -> object:
 
 def _container(value: Iterable[object]) -> object:
     kind = type(value)
-    if not _has_standard_text(kind):
+    if not issubclass(kind, _JsonText) and not _has_standard_text(kind):
         text = str(value)
         if not _shows_every_member(text, value):
             return text
