@@ -302,6 +302,7 @@ HANDLERS = """
 def test_only_a_handler_that_formats_is_a_writer(programs, receiver, handlers, is_on, sent, warnings):
     ended = run(programs, HANDLERS % handlers, PYTHON_LOGDRIVE_URL=receiver.url(**{"follow.fields": is_on}), PYTHONWARNINGS="error")
     assert (receiver.messages(), ended.stderr.count("logdrive:"), ended.stderr.count("__main__.Keeping")) == (sent * 2, warnings, warnings)
+    assert ended.stderr.count("set follow.fields=false to send them") == warnings
 
 
 # Generated formatters. Each puts a secret in one part of a record, and hides it in one way.
