@@ -102,6 +102,19 @@ def test_a_task_of_celery_keeps_its_fields(follower, log):
     assert only(follower) == ("order", {"user": "ada", "task_name": "???", "task_id": "???"})
 
 
+def test_redact_hides_the_arguments_of_a_task_of_celery(log):
+    from celery.app.trace import LOG_SUCCESS
+    from celery.utils.log import ColorFormatter
+
+    follower = logdrive.follow("memory://?follow.fields=true&redact=data")
+    console(log, ColorFormatter("%(message)s", use_color=False))
+    context = {"id": "7", "name": "pay", "return_value": "None", "runtime": 1, "kwargs": repr({"card": SECRET})}
+    log.info(LOG_SUCCESS, context, extra={"data": context})
+    record = only(follower)
+    follower.stop()
+    assert record == ("Task pay[7] succeeded in 1s: None", {"data": "[REDACTED]"})
+
+
 def test_a_changed_message_is_sent_as_its_line(follower, log):
     console(log, Masking("%(levelname)s %(message)s"))
     log.info("card %s", SECRET, extra={"user": "ada"})

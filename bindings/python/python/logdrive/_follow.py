@@ -68,7 +68,8 @@ def follow(url: str | None = None, *, required: bool = True, **options: Any) -> 
 
     With the option `follow.fields`, such a line only tells what is masked. If it has the message
     unchanged, that is sent with the exception as the line shows it. An extra is omitted if the formatter
-    has read it, and the line does not show it unchanged. The members of a JSON line become the attributes.
+    has read it, and the line does not show it unchanged. The other extras are sent, although the line lacks
+    them. The members of a JSON line become the attributes.
     A handler that does not format a record then does not count, and is named in one line.
 
     A record is left to a `Handler` that sends it to the same address, spelled alike. The handlers of
@@ -77,9 +78,9 @@ def follow(url: str | None = None, *, required: bool = True, **options: Any) -> 
     `logging` and logdrive, one line on standard error says so.
 
     Uncaught exceptions are sent as FATAL, unless the program's own hook logs a record. Such a hook may
-    mask the message, so only the type and frames are sent, unless it was set later and always passes its
-    arguments to the earlier hook. `sys.excepthook` stays as it is, so an error at a prompt is not sent, nor
-    is a crash whose hook calls `os._exit`.
+    mask the message, so only the type and frames are sent, unless it was set later and always passes the
+    exception to the earlier hook. An error at a prompt is not sent. If `sys.excepthook` is Python's own, it
+    stays so, and an exception that the program catches and passes to it is not sent.
 
     The exceptions of threads are not sent if a later `threading.excepthook` does not call the earlier one.
     Nor are those of greenlets, `atexit`, `__del__`, or a `Process` that calls `follow` only in its `run`.
