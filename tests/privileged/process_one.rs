@@ -44,7 +44,7 @@ fn a_signal_that_the_program_sends_to_its_group_does_not_come_back() {
 /// prints `saved` at the signal, and otherwise ends by itself after `seconds`.
 fn stopped_as_nobody(seconds: u32) -> String {
     format!(
-        r#"coproc {{ read -r _; kill -TERM 1; }}; exec 3>&"${{COPROC[1]}}"
+        r#"exec 3> >(read -r _ && kill -TERM 1)
         exec {AS_NOBODY} bash -c 'trap "echo saved; exit" TERM; echo >&3; sleep {seconds} & wait'"#
     )
 }
