@@ -28,7 +28,7 @@ use thiserror::Error;
 
 use crate::primitives::ids::StreamId;
 use crate::record::context::Section;
-use crate::record::redact::Redactor;
+use crate::record::redact::{Names, Redactor};
 use crate::record::text::Text;
 use crate::record::value::{Fields, FieldsBuf};
 
@@ -626,7 +626,7 @@ pub struct Reader {
 impl Reader {
     /// Creates a reader that applies the `redact` option.
     pub(crate) fn new(redact: Option<&str>) -> Self {
-        Self { redactor: redact.map(Redactor::new), ..Self::default() }
+        Self { redactor: redact.map(Names::new).map(Redactor::new), ..Self::default() }
     }
 
     /// Configures how statements are formatted. `stored` is the call-site descriptor table from a

@@ -32,7 +32,7 @@ struct Edit {
 /// `names`, its value is replaced by `[REDACTED]`. `parent` is the dotted path of the attribute
 /// whose value is `text`, or empty for a message.
 pub(super) fn redact<'a>(names: &Names, parent: &[u8], text: &'a [u8]) -> Cow<'a, [u8]> {
-    if !names.may_occur_in(text) {
+    if !may_have_field(names, text) {
         return text.into();
     }
 
@@ -48,6 +48,11 @@ pub(super) fn redact<'a>(names: &Names, parent: &[u8], text: &'a [u8]) -> Cow<'a
 
     out.extend_from_slice(&text[copied..]);
     out.into()
+}
+
+/// Returns `false` if `text` cannot contain a listed field, which holds for most text.
+fn may_have_field(names: &Names, text: &[u8]) -> bool {
+    names.scanner.has_word(text) && text.iter().any(|byte| matches!(byte, b':' | b'=' | b'('))
 }
 
 /// A bracket that the scan has seen and that is still open.
@@ -146,7 +151,7 @@ fn scan_string(
     contents: Range<usize>,
     depth: usize,
 ) -> Vec<Edit> {
-    if !names.may_occur_in(&text[contents.clone()]) {
+    if !may_have_field(names, &text[contents.clone()]) {
         return Vec::new();
     }
     if depth == QUOTING_DEPTH_MAX {

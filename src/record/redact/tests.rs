@@ -25,6 +25,29 @@ fn names_match_whole_segments_in_any_case() {
     }
 }
 
+proptest! {
+    // Few letters make matches likely, and many names make them share the prefilter's buckets.
+    #[test]
+    fn the_scanner_agrees_with_a_search_for_each_name(
+        list in prop::collection::vec("[abAé._]{1,6}|[a-h]{3,9}", 0..40),
+        texts in prop::collection::vec(r"[abBé._]{0,12}|[a-hA-H.\\U]{0,40}", 50),
+    ) {
+        let names = Names::new(&list.join(","));
+        let list = Vec::from_iter(list.iter().map(|name| name.to_ascii_lowercase()));
+
+        for text in texts {
+            let lower = text.to_ascii_lowercase();
+            let dotted = format!(".{lower}.");
+            let is_listed = list.iter().any(|name| dotted.contains(&format!(".{name}.")));
+            prop_assert_eq!(names.contains(text.as_bytes()), is_listed, "{}", text);
+
+            let mut words = list.iter().filter_map(|name| name.rsplit('.').next()).chain(["\\u"]);
+            let has_word = words.any(|word| !word.is_empty() && lower.contains(word));
+            prop_assert_eq!(names.scanner.has_word(text.as_bytes()), has_word, "{}", text);
+        }
+    }
+}
+
 #[test]
 fn fields_are_found_in_common_notations() {
     for (text, expected) in [
@@ -204,7 +227,7 @@ fn a_template_loses_a_value_and_keeps_a_placeholder() {
         let mut reader = Reader::default();
         let mut raw = reader.read(&encoded).unwrap();
         raw.format = Some(template.as_bytes());
-        let mut redactor = Redactor::new("password");
+        let mut redactor = Redactor::new(Names::new("password"));
         let record = redactor.apply(raw, Fields::default());
         assert_eq!(format!("{:?}", record.fields()), format!(r#"{{"template":"{expected}"}}"#));
         assert_eq!(record.format, Some(expected.as_bytes()));
@@ -222,7 +245,7 @@ fn a_template_loses_the_value_of_a_redacted_attribute() {
     let mut reader = Reader::default();
     let mut raw = reader.read(&encoded).unwrap();
     raw.format = Some(template);
-    let mut redactor = Redactor::new("password");
+    let mut redactor = Redactor::new(Names::new("password"));
     let record = redactor.apply(raw, context.fields());
     let expected = "[REDACTED] and [REDACTED] took %d";
     assert_eq!(

@@ -7,7 +7,7 @@ use crate::record::RecordView;
 use crate::record::argument::{Argument, is_c_text};
 use crate::record::message::Message;
 use crate::record::plan::{Outline, Variable};
-use crate::record::redact::Screen;
+use crate::record::redact::Names;
 use crate::record::site::composed::{Parts, Program};
 use crate::record::site::values::{HEAD_BYTES, REGISTERED_DIALECT, WORD_BYTES};
 use crate::record::site::{self, Descriptor, Entries, Kind, VALUES_MAX};
@@ -213,11 +213,11 @@ impl Table {
     }
 
     /// Returns whether `redact` may concern a constant part of the descriptor at `index`.
-    pub(crate) fn may_have_secret(&mut self, index: u16, screen: &Screen) -> bool {
+    pub(crate) fn may_have_secret(&mut self, index: u16, redacted: &Names) -> bool {
         let Some(site) = self.get(index) else { return true };
-        screen.may_match(&site.location)
-            || site.template.as_ref().is_some_and(|format| screen.may_match(format))
-            || site.attributes.iter().any(|(_, name)| screen.may_match(name.as_bytes()))
+        redacted.may_apply_to(&site.location)
+            || site.template.as_ref().is_some_and(|format| redacted.may_apply_to(format))
+            || site.attributes.iter().any(|(_, name)| redacted.may_apply_to(name.as_bytes()))
     }
 
     #[inline]

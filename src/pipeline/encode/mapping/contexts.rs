@@ -7,7 +7,7 @@ use crate::pipeline::encode::mapping::plans::{Plans, ShapeId};
 use crate::record::Severity;
 use crate::record::context::{self, Shared};
 use crate::record::plan::{Inherited, append_words};
-use crate::record::redact::Screen;
+use crate::record::redact::Names;
 
 /// The contexts of the current slice that records have used.
 #[derive(Debug, Default)]
@@ -84,7 +84,7 @@ impl Contexts {
         &'a mut self,
         context: Shared<'a>,
         plans: &mut Plans,
-        screen: Option<&Screen>,
+        redacted: Option<&Names>,
     ) -> Option<(ShapeId, Inherited<'a>)> {
         if context.fields.is_empty() {
             return Some((ShapeId::NONE, Inherited::default()));
@@ -92,7 +92,7 @@ impl Contexts {
 
         let index = context.number as usize;
         if index == 0 || matches!(self.resolved.get(index), None | Some(Resolved::Unknown)) {
-            self.resolve(context, plans, screen);
+            self.resolve(context, plans, redacted);
         }
         let Resolved::Planned(shape, words) = self.resolved.get(index)? else { return None };
         Some((*shape, Inherited { words: self.words.get(words.clone())?, bytes: context.fields }))
@@ -100,7 +100,7 @@ impl Contexts {
 
     // Not inlined: most records use a context that is already resolved.
     #[inline(never)]
-    fn resolve(&mut self, context: Shared<'_>, plans: &mut Plans, screen: Option<&Screen>) {
+    fn resolve(&mut self, context: Shared<'_>, plans: &mut Plans, redacted: Option<&Names>) {
         let index = context.number as usize;
         self.resolved.resize(self.resolved.len().max(index + 1), Resolved::Unknown);
         if let Resolved::Planned(_, words) = &self.resolved[index]
@@ -109,7 +109,7 @@ impl Contexts {
             self.words.truncate(words.start);
         }
 
-        let may_have_secret = screen.is_some_and(|screen| screen.may_match(context.fields));
+        let may_have_secret = redacted.is_some_and(|names| names.may_apply_to(context.fields));
         let Some(fields) = context::parse(context.fields).filter(|_| !may_have_secret) else {
             self.resolved[index] = Resolved::Unplanned;
             return;

@@ -42,7 +42,7 @@ use crate::record::context::Shared;
 use crate::record::given_line::GivenLine;
 use crate::record::json::{self, Encoder, Schema};
 use crate::record::plan::{Compiler, Inherited, Outline, Placeholder, Plan, Renderer};
-use crate::record::redact::Screen;
+use crate::record::redact::Names;
 use crate::record::site::{Call, Table};
 use crate::record::value::{Fields, FieldsBuf, Value};
 use crate::record::{Entry, RecordView, SUPPRESSED_NAME, Severity, Time};
@@ -59,7 +59,7 @@ pub(crate) struct RecordMapper {
     renderer: Box<Renderer>,
     contexts: Contexts,
     /// Finds the calls that `redact` may change, which cannot use a plan.
-    screen: Option<Screen>,
+    redacted: Option<Names>,
     /// Whether the message of a record that logdrive generates itself, such as a loss report, is
     /// wrapped in a JSON object.
     wraps_notices: bool,
@@ -114,7 +114,7 @@ impl RecordMapper {
             plans,
             renderer,
             contexts: Contexts::default(),
-            screen: settings.redact.as_deref().map(Screen::new),
+            redacted: settings.redact.as_deref().map(Names::new),
             wraps_notices,
             adapter_lines: None,
             without_line: FieldsBuf::unbounded(),
@@ -194,18 +194,18 @@ impl RecordMapper {
         }
 
         let (shape, inherited) =
-            self.contexts.get(context, &mut self.plans, self.screen.as_ref())?;
+            self.contexts.get(context, &mut self.plans, self.redacted.as_ref())?;
         let nanos = wall_nanos(call.time, calibration);
         let variant = self.layout.variant(call.severity, call.time, nanos, shape);
 
         let index = call.index;
         let layout = &mut self.layout;
-        let screen = self.screen.as_ref();
+        let redacted = self.redacted.as_ref();
         let template = self.template;
         let adapter_lines = &self.adapter_lines;
         // References to local variables would keep those out of registers.
         let compile = move |sites: &mut Table| {
-            if screen.is_some_and(|screen| sites.may_have_secret(index, screen)) {
+            if redacted.is_some_and(|names| sites.may_have_secret(index, names)) {
                 return None;
             }
             if adapter_lines.is_some()
@@ -221,9 +221,9 @@ impl RecordMapper {
 
         let (plan, variable) = self.plans.of_call(call, variant, sites, compile)?;
         let rendered = self.renderer.call(plan, call, variable, inherited, nanos)?;
-        if let Some(screen) = &self.screen {
+        if let Some(names) = &self.redacted {
             // A name can also arise from a format and its arguments together.
-            if screen.may_match(call.bytes) || screen.may_match(rendered.bytes) {
+            if names.may_apply_to(call.bytes) || names.may_apply_to(rendered.bytes) {
                 return None;
             }
         }
@@ -263,12 +263,14 @@ impl RecordMapper {
         calibration: &Calibration,
     ) -> Option<()> {
         let fields = record.fields();
-        let screen = self.screen.as_ref();
-        if screen.is_some_and(|it| it.may_match(fields.as_bytes()) || it.may_match(record.body)) {
+        let redacted = self.redacted.as_ref();
+        if let Some(names) = redacted
+            && (names.may_apply_to(fields.as_bytes()) || names.may_apply_to(record.body))
+        {
             return None;
         }
 
-        let (shape, inherited) = self.contexts.get(context, &mut self.plans, screen)?;
+        let (shape, inherited) = self.contexts.get(context, &mut self.plans, redacted)?;
         if self.adapter_lines.is_some() && GivenLine::of(fields, record.body).is_some() {
             // The line of an adapter's formatter shows no context.
             self.push(builder, record, calibration);
@@ -294,7 +296,7 @@ impl RecordMapper {
 
         // Redaction and an adapter's lines must look at each message.
         let keeps_message = matches!(self.layout, Layout::Headers(_))
-            && self.screen.is_none()
+            && self.redacted.is_none()
             && self.adapter_lines.is_none();
         if keeps_message && is_bare_message(record) && !variant.has_nanos && context.number > 0 {
             let bytes = &rendered.bytes[rendered.value_bytes..];
