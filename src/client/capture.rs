@@ -4,6 +4,7 @@
 //! reads them.
 
 use crate::primitives::sort;
+use crate::record::redact::Names;
 use crate::record::value::FieldsBuf;
 use crate::record::{Reader, RecordView, Severity};
 use crate::ring::Consumer;
@@ -23,9 +24,9 @@ impl Capture {
         Self(Mutex::new(consumer))
     }
 
-    /// Removes and returns the records in call order. `redact` is the option of that name, and
+    /// Removes and returns the records in call order. `redacted` is what to hide, and
     /// `sends_types` says whether the output keeps the types of attributes.
-    pub(super) fn take(&self, redact: Option<&str>, sends_types: bool) -> Vec<LoggedRecord> {
+    pub(super) fn take(&self, redacted: Option<&Names>, sends_types: bool) -> Vec<LoggedRecord> {
         let mut consumer = self.0.lock();
         let mut slice = Slice::default();
         let mut records = Vec::new();
@@ -35,7 +36,7 @@ impl Capture {
         loop {
             let more = consumer.drain(&mut slice, LIMITS);
             let topics = consumer.arena().streams();
-            let mut reader = Reader::new(redact).with_sites(None, sends_types);
+            let mut reader = Reader::new(redacted.cloned()).with_sites(None, sends_types);
             for encoded in slice.iter() {
                 if let Ok(view) = reader.read_in(encoded.record, encoded.context.fields) {
                     records.push((ticks_of(encoded.record), LoggedRecord::new(&view, &topics)));

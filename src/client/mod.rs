@@ -585,8 +585,8 @@ impl Client {
         let Some(capture) = &self.shared.capture else { return Vec::new() };
         // A `memory://` client has no background thread to do this.
         self.process().inspect(|process| process.registry().maintain_rate_limit());
-        let redact = self.fork_chain().settings().batch.redact.as_deref();
-        capture.take(redact, AdapterApi::of(self).options().sends_types)
+        let options = AdapterApi::of(self).options();
+        capture.take(options.redacted.as_ref(), options.sends_types)
     }
 
     /// Stops accepting records on all clones, flushes, and releases threads and shared memory.

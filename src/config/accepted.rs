@@ -176,6 +176,11 @@ pub(super) const REDACT: Kind =
         text.len() <= redact::LIST_BYTES_MAX && !text.contains(|c: char| c.is_control() || c == '*')
     });
 
+pub(super) const DETECTORS: Accepts = Accepts::of(Kind::Text(
+    "none, or any of secrets, cards, emails, separated by commas",
+    |text| redact::Detectors::parse(text).is_some(),
+));
+
 pub(super) const ZOOKEEPER_PATH: Accepts = Accepts::of(Kind::Text(
     "an absolute path of at most 1024 bytes, without a trailing slash",
     |text| {

@@ -52,7 +52,7 @@ pub(super) fn warn_of_unredacted_rings(settings: &mut Settings) {
 
     // Each additional destination has brought its own copy.
     settings.client.config_warnings.retain(|known| known != WARNING);
-    if settings.has_rings_in_state_dir() && settings.batch.redact.is_some() {
+    if settings.has_rings_in_state_dir() && settings.batch.redacts() {
         settings.client.config_warnings.push(WARNING.to_owned());
     }
 }

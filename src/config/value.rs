@@ -7,6 +7,8 @@ use std::fmt;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use crate::record::redact::Detectors;
+
 /// One kibibyte.
 pub(super) const KIB: u64 = 1 << 10;
 /// One mebibyte.
@@ -166,6 +168,12 @@ pub struct Printable<T>(pub(crate) T);
 impl<T: Value> Value for Printable<T> {
     fn parse(text: &str, kind: &Kind) -> Option<Self> {
         T::parse(text, kind).map(Self)
+    }
+}
+
+impl Value for Detectors {
+    fn parse(text: &str, _: &Kind) -> Option<Self> {
+        Self::parse(text)
     }
 }
 

@@ -624,9 +624,9 @@ pub struct Reader {
 }
 
 impl Reader {
-    /// Creates a reader that applies the `redact` option.
-    pub(crate) fn new(redact: Option<&str>) -> Self {
-        Self { redactor: redact.map(Names::new).map(Redactor::new), ..Self::default() }
+    /// Creates a reader that hides what is `redacted`.
+    pub(crate) fn new(redacted: Option<Names>) -> Self {
+        Self { redactor: redacted.map(Redactor::new), ..Self::default() }
     }
 
     /// Configures how statements are formatted. `stored` is the call-site descriptor table from a

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use proptest::prelude::*;
 
 use crate::primitives::ids::{InstanceId, SourcePosition, StreamId};
+use crate::record::redact::Detectors;
 use crate::record::{Record, RecordView, Severity};
 use crate::ring::consumer::Limits;
 use crate::ring::{Arena, Consumer, Options, Refusal, Registry, RingWriter, Slice};
@@ -670,6 +671,7 @@ fn each_destination_of_a_shared_arena_gets_its_records_once() {
             topic: format!("topic-{index}"),
             level,
             redact: level.map(|level| level.to_string()),
+            detectors: Detectors::NONE,
             origin: "shop web1".to_owned(),
             written_flag: StreamId::written_to(index.into()),
         }));

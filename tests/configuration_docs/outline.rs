@@ -117,8 +117,8 @@ pub const SECTIONS: &[Section] = &[
         title: "Contents of a record",
         introduction: "See docs/stores.md for examples of each format.",
         common: &[
-            "format", "attributes", "record.origin", "redact", "record.thread", "template",
-            "passthrough", "timestamps",
+            "format", "attributes", "record.origin", "redact", "redact.detect", "record.thread",
+            "template", "passthrough", "timestamps",
         ],
         tuning: &["json.types", "aliases", "record.bytes_max", "record.truncate"],
     },

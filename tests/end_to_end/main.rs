@@ -20,6 +20,7 @@ mod context;
 mod contract;
 mod dead_letters;
 mod destinations;
+mod detectors;
 mod directories;
 mod error_responses;
 mod events;

@@ -33,7 +33,7 @@ pub struct RecordOptions {
     pub is_in_memory: bool,
     /// Whether a call that yields no record may be reported (the option `warnings`).
     pub warns: bool,
-    /// The names in the `redact` option.
+    /// What the options `redact` and `redact.detect` hide.
     pub redacted: Option<Names>,
 }
 
@@ -55,7 +55,7 @@ impl RecordOptions {
             writes_lines: settings.all_destinations().any(Settings::writes_adapter_lines),
             writes_only_lines: settings.all_destinations().all(Settings::writes_adapter_lines)
                 && settings.batch.console == Console::None,
-            redacted: settings.batch.redact.as_deref().map(Names::new),
+            redacted: settings.batch.redacted(),
         }
     }
 }

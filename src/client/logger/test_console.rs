@@ -17,7 +17,7 @@ pub(super) fn print(chain: &ForkChain, encode: &dyn Fn(&mut Slice)) {
     let mut slice = Slice::default();
     encode(&mut slice);
     let Some(encoded) = slice.iter().next() else { return };
-    let mut reader = Reader::new(chain.settings().batch.redact.as_deref()).with_sites(None, false);
+    let mut reader = Reader::new(chain.settings().batch.redacted()).with_sites(None, false);
     let Ok(record) = reader.read_in(encoded.record, encoded.context.fields) else { return };
 
     let time = UtcMillis((chain.clock().wall_nanos() / 1_000_000).cast_signed());

@@ -14,6 +14,7 @@ use std::time::Duration;
 use crate::pipeline::encode::mapping;
 use crate::pipeline::shared::supervise;
 use crate::primitives::clock::{Calibration, UtcMillis};
+use crate::record::redact::Names;
 use crate::record::value::FieldsBuf;
 use crate::record::{Reader, line};
 use crate::ring::Slice;
@@ -54,11 +55,11 @@ struct State {
 impl Console {
     /// Creates the console output. Its thread starts when the first record is printed.
     ///
-    /// `redact` lists the attributes whose values are hidden, as in the option of that name.
+    /// `redacted` is what to hide.
     /// `sends_types` says whether a destination keeps attribute types. Both make the console read
     /// records the way the encoder does.
-    pub(crate) fn new(counters: Arc<Counters>, redact: Option<String>, sends_types: bool) -> Self {
-        let reader = Box::new(Reader::new(redact.as_deref()).with_sites(None, sends_types));
+    pub(crate) fn new(counters: Arc<Counters>, redacted: Option<Names>, sends_types: bool) -> Self {
+        let reader = Box::new(Reader::new(redacted).with_sites(None, sends_types));
         Self { shared: Arc::default(), counters, has_thread: false, reader }
     }
 

@@ -472,7 +472,7 @@ impl Encoder {
         };
         self.reset();
         let mut reader = self.reader.take().unwrap_or_else(|| {
-            let reader = Reader::new(self.settings.batch.redact.as_deref());
+            let reader = Reader::new(self.settings.batch.redacted());
             let reader = reader.with_sites(self.stored_sites.clone(), self.settings.sends_types());
             Box::new(reader.with_locations(self.settings.sends_location()))
         });

@@ -76,6 +76,7 @@ pub(crate) fn destination_info(slot: &Slot, settings: &Settings) -> DestinationI
         topic: settings.topic.clone(),
         level: settings.role.as_ref().and_then(|role| role.level),
         redact: settings.batch.redact.clone(),
+        detectors: settings.batch.redact_detect.0,
         origin: origin(settings),
         written_flag: 0,
     }

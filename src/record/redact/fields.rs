@@ -6,8 +6,11 @@
 //! value begins with an authentication scheme.
 
 use std::borrow::Cow;
+use std::cmp::Reverse;
 use std::ops::Range;
 
+use crate::primitives::sort;
+use crate::record::redact::detect::Mask;
 use crate::record::redact::{Names, REDACTED};
 
 /// How many levels of quoting are decoded, as in JSON that is embedded in a JSON string. A string
@@ -29,30 +32,41 @@ struct Edit {
 }
 
 /// Searches `text` for fields such as `password=x` or `"password": "x"`. If a field's name is in
-/// `names`, its value is replaced by `[REDACTED]`. `parent` is the dotted path of the attribute
-/// whose value is `text`, or empty for a message.
+/// `names`, its value is replaced by `[REDACTED]`, and so is what the detectors find. `parent` is
+/// the dotted path of the attribute whose value is `text`, or empty for a message.
 pub(super) fn redact<'a>(names: &Names, parent: &[u8], text: &'a [u8]) -> Cow<'a, [u8]> {
-    if !may_have_field(names, text) {
-        return text.into();
+    let mut masks = Vec::new();
+    let has_word = names.scanner.scan(text, |mask| masks.push(mask));
+    if has_word && has_separator(text) {
+        let edits = scan(names, parent, text, 0).into_iter();
+        masks.extend(edits.map(|Edit { value, quote }| Mask { value, quote: &text[quote] }));
     }
+
+    if masks.is_empty() { text.into() } else { replace(text, masks).into() }
+}
+
+/// Returns a copy of `text` with one `[REDACTED]` for each group of overlapping `masks`.
+fn replace(text: &[u8], mut masks: Vec<Mask<'_>>) -> Vec<u8> {
+    sort::by_key(&mut masks, |mask| (mask.value.start, Reverse(mask.value.end)));
 
     let mut out = Vec::with_capacity(text.len());
     let mut copied = 0;
-    for Edit { value, quote } in scan(names, parent, text, 0) {
-        let quote = &text[quote];
-        for piece in [&text[copied..value.start], quote, REDACTED.as_bytes(), quote] {
-            out.extend_from_slice(piece);
+    for Mask { value, quote } in masks {
+        if value.start >= copied {
+            for piece in [&text[copied..value.start], quote, REDACTED.as_bytes(), quote] {
+                out.extend_from_slice(piece);
+            }
         }
-        copied = value.start + without_final_colors(&text[value]).len();
+        copied = copied.max(value.start + without_final_colors(&text[value]).len());
     }
 
     out.extend_from_slice(&text[copied..]);
-    out.into()
+    out
 }
 
-/// Returns `false` if `text` cannot contain a listed field, which holds for most text.
-fn may_have_field(names: &Names, text: &[u8]) -> bool {
-    names.scanner.has_word(text) && text.iter().any(|byte| matches!(byte, b':' | b'=' | b'('))
+/// Returns `false` if `text` has nothing that could connect a listed name with a value.
+fn has_separator(text: &[u8]) -> bool {
+    text.iter().any(|byte| matches!(byte, b':' | b'=' | b'('))
 }
 
 /// A bracket that the scan has seen and that is still open.
@@ -126,7 +140,7 @@ fn scan(names: &Names, parent: &[u8], text: &[u8], depth: usize) -> Vec<Edit> {
         path.truncate(base);
         path.push(b'.');
         unescape(&text[token], |byte, _| path.push(byte));
-        if names.contains(&path[base.saturating_sub(PATH_BYTES_MAX)..]) {
+        if names.scanner.lists(&path[base.saturating_sub(PATH_BYTES_MAX)..]) {
             if text.get(quote.end) == Some(&b']') {
                 brackets.pop();
             }
@@ -151,7 +165,8 @@ fn scan_string(
     contents: Range<usize>,
     depth: usize,
 ) -> Vec<Edit> {
-    if !may_have_field(names, &text[contents.clone()]) {
+    let escaped = &text[contents.clone()];
+    if !names.scanner.has_word(escaped) || !has_separator(escaped) {
         return Vec::new();
     }
     if depth == QUOTING_DEPTH_MAX {
@@ -238,7 +253,7 @@ fn value_start(text: &[u8], at: usize, accepts_colon: bool) -> Option<usize> {
 }
 
 /// Returns whether a string that follows `before` is the first member of a Python tuple.
-fn starts_tuple(before: &[u8]) -> bool {
+pub(super) fn starts_tuple(before: &[u8]) -> bool {
     let ([outside @ .., b'(', b'\''] | [outside @ .., b'(', b'b', b'\'']) = before else {
         return false;
     };
@@ -256,7 +271,7 @@ fn without_final_colors(mut value: &[u8]) -> &[u8] {
 }
 
 /// Returns the offset after any ANSI color sequences that start at offset `at` of `text`.
-fn after_colors(text: &[u8], mut at: usize) -> usize {
+pub(super) fn after_colors(text: &[u8], mut at: usize) -> usize {
     while text[at..].starts_with(b"\x1b[")
         && let end = skip(text, at + 2, |byte| byte.is_ascii_digit() || byte == b';')
         && text.get(end) == Some(&b'm')
@@ -281,8 +296,7 @@ fn value_at(text: &[u8], start: usize, quote: Range<usize>, is_nested: bool) -> 
         return (Edit { value: start + 1..end, quote: 0..0 }, end + 1);
     }
 
-    // An adapter has masked this value, so a separator after it belongs to the formatter's pattern.
-    if let Some([b' ' | b',' | b';' | b'|', ..]) = text[start..].strip_prefix(REDACTED.as_bytes()) {
+    if is_masked_column(&text[start..]) {
         let end = start + REDACTED.len();
         return (Edit { value: start..end, quote }, end);
     }
@@ -318,9 +332,15 @@ fn starts_with_scheme(text: &[u8]) -> bool {
     })
 }
 
+/// Returns whether an adapter has masked `value`, so that the separator after it belongs to the
+/// formatter's pattern.
+pub(super) fn is_masked_column(value: &[u8]) -> bool {
+    matches!(value.strip_prefix(REDACTED.as_bytes()), Some([b' ' | b',' | b';' | b'|', ..]))
+}
+
 /// Returns whether a field is empty between two separators, as in `12:00|user=|started`. A pattern
 /// prints that for an absent field.
-fn is_empty_column(before_name: &[u8], value: &[u8]) -> bool {
+pub(super) fn is_empty_column(before_name: &[u8], value: &[u8]) -> bool {
     matches!(value.first(), Some(b'|' | b',' | b';'))
         && before_name.trim_ascii_end().last() == value.first()
 }
@@ -334,7 +354,7 @@ fn ends_in_scheme(value: &[u8]) -> bool {
 
 /// Returns the length of a `[REDACTED]` that starts `value` and that a formatter has truncated, or
 /// else 0. Its bracket is never closed, so the rest of the line would count as the value.
-fn cut_marker_bytes(value: &[u8]) -> usize {
+pub(super) fn cut_marker_bytes(value: &[u8]) -> usize {
     if !value.starts_with(b"[R") {
         return 0;
     }
@@ -366,7 +386,7 @@ pub(super) fn closing_quote(text: &[u8], opening: usize) -> Option<usize> {
     Some(at)
 }
 
-fn skip(text: &[u8], at: usize, is_skipped: impl Fn(u8) -> bool) -> usize {
+pub(super) fn skip(text: &[u8], at: usize, is_skipped: impl Fn(u8) -> bool) -> usize {
     at + text[at..].iter().take_while(|byte| is_skipped(**byte)).count()
 }
 

@@ -41,7 +41,8 @@ proptest! {
             let is_listed = list.iter().any(|name| dotted.contains(&format!(".{name}.")));
             prop_assert_eq!(names.contains(text.as_bytes()), is_listed, "{}", text);
 
-            let mut words = list.iter().filter_map(|name| name.rsplit('.').next()).chain(["\\u"]);
+            let escape = list.first().map(|_| "\\u");
+            let mut words = list.iter().filter_map(|name| name.rsplit('.').next()).chain(escape);
             let has_word = words.any(|word| !word.is_empty() && lower.contains(word));
             prop_assert_eq!(names.scanner.has_word(text.as_bytes()), has_word, "{}", text);
         }
@@ -203,7 +204,7 @@ fn shadowed_context_values_are_removed_from_messages_and_exceptions() {
     let attributes = &[("password", &b"of-call"[..]), ("exception.message", &b"bad of-scope"[..])];
     let (severity, stream) = (Severity::Info, StreamId(0));
     let encoded = Record { severity, stream, ticks: 0, key: None, attributes, body }.encoded();
-    let mut reader = Reader::new(Some("password"));
+    let mut reader = Reader::new(Some(Names::new("password")));
     let record = reader.read(&encoded).unwrap();
     assert_eq!(record.body, b"[REDACTED], [REDACTED], [REDACTED]");
     let expected = r#"{"password":"[REDACTED]","exception.message":"bad [REDACTED]"}"#;

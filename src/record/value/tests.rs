@@ -96,7 +96,7 @@ fn a_ring_record_keeps_its_event_time_and_is_redacted_inside_nested_values() {
     let (severity, stream) = (Severity::Info, crate::primitives::ids::StreamId(0));
     let attributes = &[("s", &b"x"[..])];
     let bytes = Record { severity, stream, ticks: 1, key: None, attributes, body }.encoded();
-    let mut reader = Reader::new(Some("card.number,pin"));
+    let mut reader = Reader::new(Some(crate::record::redact::Names::new("card.number,pin")));
     let view = reader.read(&bytes).unwrap();
     assert_eq!((view.time(), view.body), (Time::WallNanos(77), &b"pin [REDACTED]"[..]));
     assert_eq!(

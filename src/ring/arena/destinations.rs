@@ -14,6 +14,7 @@ use std::ops::Range;
 use std::sync::atomic::AtomicU64;
 
 use crate::primitives::ids::{InstanceId, RingId, StreamId};
+use crate::record::redact::Detectors;
 use crate::record::{Severity, redact};
 use crate::ring::layout::{self, Description};
 use crate::ring::position::SingleWriterAtomic;
@@ -36,11 +37,13 @@ pub(crate) struct DestinationInfo {
     /// The value of the `redact` option, which lists the attributes whose values must be hidden
     /// before delivery. It is `None` if the option is unset.
     pub redact: Option<String>,
+    /// The value of the `redact.detect` option.
+    pub detectors: Detectors,
     /// The client's name and host, as in the `logdrive.origin` header. The process that recovers
     /// the records may have another host name, in a container for example. It is empty if unknown.
     pub origin: String,
     /// The flag of the records that log calls have written to this destination themselves, or 0 if
-    /// the arena has no such records.
+    /// the arena cannot have such records.
     pub written_flag: u16,
 }
 
@@ -54,6 +57,7 @@ impl DestinationInfo {
             topic: String::new(),
             level: None,
             redact: None,
+            detectors: Detectors::NONE,
             origin: String::new(),
             written_flag: 0,
         }
@@ -79,6 +83,7 @@ impl DestinationInfo {
     pub(super) fn write(&self, memory: &Memory, description: &Description, index: usize) {
         let at = description.section_at(index);
         memory.write(at + layout::REDACT_AT, self.redact.as_deref().unwrap_or("").as_bytes());
+        memory.write(at + layout::DETECTORS_AT, &[self.detectors.0]);
         let origin = &self.origin.as_bytes()[..self.origin.len().min(layout::ORIGIN_BYTES)];
         memory.write(at + layout::ORIGIN_AT, origin);
 
@@ -102,16 +107,18 @@ impl DestinationInfo {
 
         let redact = text(layout::REDACT_AT, redact::LIST_BYTES_MAX);
         let redact = (!redact.is_empty()).then_some(redact);
+        let detectors = Detectors(*bytes(layout::DETECTORS_AT, 1).first()?);
         let origin = text(layout::ORIGIN_AT, layout::ORIGIN_BYTES);
         if description.sections == 0 {
-            return Some(Self { redact, origin, ..Self::plain(description.instance) });
+            return Some(Self { redact, detectors, origin, ..Self::plain(description.instance) });
         }
 
         let level = match bytes(layout::SECTION_LEVEL_AT, 1).first()?.checked_sub(1) {
             Some(number) => Some(Severity::from_number(number)?),
             None => None,
         };
-        let has_flags = memory.word(layout::MAGIC_AT).load_own() == layout::FLAGGED_MAGIC;
+        let magic = memory.word(layout::MAGIC_AT).load_own();
+        let has_flags = [layout::FLAGGED_MAGIC, layout::DETECTING_MAGIC].contains(&magic);
         Some(Self {
             written_flag: if has_flags { StreamId::written_to(index) } else { 0 },
             instance: InstanceId(*bytes(layout::SECTION_INSTANCE_AT, 16).first_chunk()?),
@@ -119,8 +126,20 @@ impl DestinationInfo {
             topic: text(layout::SECTION_TOPIC_AT, layout::SECTION_TEXT_BYTES),
             level,
             redact,
+            detectors,
             origin,
         })
+    }
+}
+
+/// Returns the oldest format that can describe these destinations.
+pub(super) fn magic_for(infos: &[DestinationInfo]) -> u64 {
+    if infos.iter().any(|info| info.detectors != Detectors::NONE) {
+        layout::DETECTING_MAGIC
+    } else if infos.iter().any(|info| info.written_flag != 0) {
+        layout::FLAGGED_MAGIC
+    } else {
+        layout::MAGIC
     }
 }
 

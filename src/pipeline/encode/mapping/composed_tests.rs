@@ -10,7 +10,7 @@ use crate::record::site::SiteBody;
 use crate::record::site::composed::sample::Sample;
 use crate::record::{self, Body, Reader, Structured};
 
-const URLS: [&str; 12] = [
+pub(super) const URLS: [&str; 12] = [
     "file:///app.log?",
     "file:///app.log?template=id&",
     "file:///app.log?format=json&",
@@ -26,23 +26,23 @@ const URLS: [&str; 12] = [
 ];
 
 /// An encoder's state for one destination.
-struct Output {
-    mapping: RecordMapper,
-    reader: Reader,
-    builder: Builder,
+pub(super) struct Output {
+    pub(super) mapping: RecordMapper,
+    pub(super) reader: Reader,
+    pub(super) builder: Builder,
 }
 
 impl Output {
-    fn new(settings: &Settings) -> Self {
+    pub(super) fn new(settings: &Settings) -> Self {
         let scheme = settings.target.scheme;
         let mut mapping = RecordMapper::new(&settings.batch, Fields::default(), scheme);
         mapping.use_lines_of(settings, Some(7));
-        let reader = Reader::new(settings.batch.redact.as_deref());
+        let reader = Reader::new(settings.batch.redacted());
         let reader = reader.with_sites(None, settings.sends_types());
         Self { mapping, reader, builder: Builder::default() }
     }
 
-    fn sealed(mut self) -> String {
+    pub(super) fn sealed(mut self) -> String {
         let mut out = Vec::new();
         self.builder.seal(&IDENTITY, &mut Compressor::none(), &mut out).unwrap();
         out.escape_ascii().to_string()

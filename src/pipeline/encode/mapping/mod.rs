@@ -14,6 +14,9 @@
 #[cfg(not(miri))]
 mod composed_tests;
 mod contexts;
+#[cfg(test)]
+#[cfg(not(miri))]
+mod detect_tests;
 mod headers;
 mod lines;
 #[cfg(test)]
@@ -114,7 +117,7 @@ impl RecordMapper {
             plans,
             renderer,
             contexts: Contexts::default(),
-            redacted: settings.redact.as_deref().map(Names::new),
+            redacted: settings.redacted(),
             wraps_notices,
             adapter_lines: None,
             without_line: FieldsBuf::unbounded(),

@@ -289,7 +289,7 @@ pub(super) fn push_planned(
 }
 
 /// Encodes a record that holds the attributes `context` itself.
-fn holding(context: &[u8], key: Option<&[u8]>, body: impl record::Body) -> Vec<u8> {
+pub(super) fn holding(context: &[u8], key: Option<&[u8]>, body: impl record::Body) -> Vec<u8> {
     let body = InContext { context: Section([context, b"", b""]), body };
     let (severity, stream) = (Severity::Info, StreamId(0));
     record::Record { severity, stream, ticks: 5, key, attributes: &[], body }.encoded()
@@ -490,7 +490,7 @@ fn with_redaction_a_plan_writes_only_the_calls_that_have_no_secret() {
         let settings = BatchSettings { format, redact, ..BatchSettings::default() };
         let [mut planned, mut general] =
             [(); 2].map(|()| RecordMapper::new(&settings, Fields::default(), &KAFKA));
-        let mut reader = record::Reader::new(Some("token")).with_sites(None, true);
+        let mut reader = record::Reader::new(settings.redacted()).with_sites(None, true);
         let [mut actual, mut expected] = <[Builder; 2]>::default();
         let rng = &mut Rng::with_seed(1);
         let mut accepted = 0;

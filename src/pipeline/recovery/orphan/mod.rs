@@ -413,7 +413,7 @@ fn is_blank(path: &Path) -> io::Result<bool> {
 }
 
 /// Returns the settings with which a slot's owner would have encoded its records, given the `line`
-/// that it has stored. The attributes that `own` redacts are redacted too.
+/// that it has stored. What `own` redacts is redacted too.
 pub(super) fn settings_of_writer(
     line: Option<&str>,
     destination_info: &DestinationInfo,
@@ -427,6 +427,7 @@ pub(super) fn settings_of_writer(
         let ours = own.batch.redact.as_deref().unwrap_or_default();
         settings.batch.redact = Some(format!("{theirs},{ours}"));
     }
+    settings.batch.add_detectors(destination_info.detectors);
     settings
 }
 

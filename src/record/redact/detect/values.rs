@@ -1,0 +1,160 @@
+//! Finds the end of the value that follows a secret's name.
+
+use std::ops::Range;
+
+use crate::record::redact::detect::quotes::{Quote, after_backslashes};
+use crate::record::redact::detect::words::{is_one_of, is_plain_word, is_token, skip_back};
+use crate::record::redact::fields::skip;
+
+/// The HTTP authentication schemes that are also words.
+const SCHEMES: [&str; 5] = ["basic", "bearer", "digest", "oauth", "token"];
+
+/// What ends a value without quotes, besides the end of its line or of a string around it.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Extent {
+    /// White space, or the next `name=`.
+    Word,
+    /// The same, except after a semicolon, as in `a=1; b=2`.
+    Cookies,
+    /// What follows a member of an object.
+    Member,
+    /// The next XML tag.
+    Element,
+    /// Nothing else.
+    Line,
+}
+
+/// Where a value is, which decides whether a quotation mark can begin a string.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Place {
+    /// Its name has ended a JSON string.
+    OutsideString,
+    /// It may be inside a JSON string.
+    Unknown,
+}
+
+/// A value in a text.
+pub(super) struct Value {
+    /// Without the quotes.
+    pub(super) range: Range<usize>,
+    pub(super) is_quoted: bool,
+}
+
+/// Returns the value that begins at offset `start`, which may be empty.
+pub(super) fn value_at(text: &[u8], start: usize, extent: Extent, place: Place) -> Value {
+    if let Some(quote) = opening_quote(text, start) {
+        let ends_outer_string = quote.may_end_json_string(text)
+            || text.get(quote.end).is_some_and(u8::is_ascii_whitespace);
+        let is_empty = place == Place::Unknown && ends_outer_string;
+        let end = if is_empty { quote.end } else { quote.closing(text).contents_end };
+        return Value { range: quote.end..end, is_quoted: true };
+    }
+
+    let (rest, extent) = match text.get(start) {
+        Some(b'[' | b'{' | b'(') if extent == Extent::Line => {
+            (brackets_end(text, start, place), Extent::Word)
+        }
+        Some(b'[' | b'{' | b'(') => (brackets_end(text, start, place), extent),
+        _ => (credentials_start(text, start).unwrap_or(start), extent),
+    };
+    let end = unquoted_end(text, rest, extent);
+
+    // These belong to the text around the value.
+    let end = rest + skip_back(&text[rest..], end - rest, |byte| b",;)}] ".contains(&byte));
+    Value { range: start..end, is_quoted: false }
+}
+
+/// Returns the quote of a string at `start`, which may be written as `b'x'` or `Some("x")`.
+fn opening_quote(text: &[u8], start: usize) -> Option<Quote<'_>> {
+    let letters_end = skip(text, start, |byte| byte.is_ascii_alphabetic());
+    match (&text[start..letters_end], text.get(letters_end)) {
+        ([], _) | (b"b", Some(b'\'')) => Quote::at(text, letters_end),
+        (_, Some(b'(')) => Quote::at(text, letters_end + 1),
+        _ => None,
+    }
+}
+
+/// If an authentication scheme and credentials begin at `start`, returns the offset of the latter.
+pub(super) fn credentials_start(text: &[u8], start: usize) -> Option<usize> {
+    let scheme_end = skip(text, start, |byte| byte.is_ascii_alphabetic());
+    if text.get(scheme_end) != Some(&b' ') || !is_one_of(&text[start..scheme_end], &SCHEMES) {
+        return None;
+    }
+
+    let start = scheme_end + 1;
+    let end = skip(text, start, |byte| is_token(byte) || b"+/=".contains(&byte));
+    (end > start && !is_plain_word(&text[start..end])).then_some(start)
+}
+
+/// Returns the offset after the bracket that closes the one at `start`.
+fn brackets_end(text: &[u8], start: usize, place: Place) -> usize {
+    let mut depth = 0_usize;
+    let mut at = start;
+    while let Some(byte) = text.get(at) {
+        if let Some(quote) = Quote::at(text, at) {
+            if place == Place::Unknown && quote.may_end_json_string(text) {
+                return at;
+            }
+            let closing = quote.closing(text);
+            let Some(end) = closing.end else { return closing.contents_end };
+            at = end;
+            continue;
+        }
+
+        match byte {
+            b'[' | b'{' | b'(' => depth += 1,
+            b']' | b'}' | b')' if depth == 1 => return at + 1,
+            b']' | b'}' | b')' => depth -= 1,
+            _ => {}
+        }
+        at = after_backslashes(text, at).max(at + 1);
+    }
+    text.len()
+}
+
+fn unquoted_end(text: &[u8], start: usize, extent: Extent) -> usize {
+    let mut at = start;
+    while at < text.len() {
+        if let Some(quote) = Quote::at(text, at) {
+            // Before a letter or a digit, it is a part of the value.
+            if !text.get(quote.end).is_some_and(u8::is_ascii_alphanumeric) {
+                return at;
+            }
+
+            // A header can have quoted parameters.
+            let opens_string = extent == Extent::Line && text[..at].ends_with(b"=");
+            at = if opens_string {
+                let closing = quote.closing(text);
+                let Some(end) = closing.end else { return closing.contents_end };
+                end
+            } else {
+                quote.end
+            };
+        } else if text[at] == b'\\' {
+            let escaped = after_backslashes(text, at);
+            if matches!(text.get(escaped), Some(b'n' | b'r' | b't')) {
+                return at;
+            }
+            at = escaped;
+        } else if ends_value(text, at, extent) {
+            return at;
+        } else {
+            at += 1;
+        }
+    }
+    text.len()
+}
+
+fn ends_value(text: &[u8], at: usize, extent: Extent) -> bool {
+    let precedes_name = || text.get(skip(text, at + 1, is_token)) == Some(&b'=');
+    match (text[at], extent) {
+        (b'\r' | b'\n' | 0x1b, _) | (b'<' | b'>', Extent::Element) => true,
+        (_, Extent::Line | Extent::Element) | (b';', Extent::Cookies) => false,
+        (b' ', Extent::Cookies) => !text[..at].ends_with(b";"),
+        (b' ' | b'\t', _) | (b',' | b'}' | b']' | b')', Extent::Member) => true,
+        (b'<', _) => text.get(at + 1) == Some(&b'/'),
+        // A password may contain these.
+        (b'&' | b';' | b',', _) => precedes_name(),
+        _ => false,
+    }
+}
