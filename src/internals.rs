@@ -59,6 +59,8 @@ pub mod fuzz {
     pub use crate::outputs::http::gzip::fuzz::round_trip as gzip_round_trip;
     pub use crate::record::directives::fuzz as level_directives;
     pub use crate::record::fuzz::format_string;
+    #[cfg(feature = "http")]
+    pub use crate::record::redact::fuzz::redaction;
     #[cfg(feature = "cli")]
     pub use crate::tools::sidecar::files::fuzz::checkpoint_file;
     #[cfg(feature = "cli")]
@@ -91,6 +93,7 @@ pub mod fuzz {
         replay("level_directives", level_directives);
         replay("log_file", log_file);
         replay("otlp_request", otlp_request);
+        replay("redaction", redaction);
         replay("relp_session", relp_session);
         replay("syslog_stream", syslog_stream);
     }

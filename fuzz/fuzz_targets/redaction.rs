@@ -1,0 +1,5 @@
+//! The harness needs private items, so it is in src/record/redact/fuzz.rs.
+
+#![no_main]
+
+libfuzzer_sys::fuzz_target!(|input: &[u8]| logdrive::internals::fuzz::redaction(input));
