@@ -15,6 +15,7 @@ pub(crate) mod memory;
 mod module;
 pub(crate) mod os;
 pub(crate) mod process;
+pub(crate) mod sieve;
 pub(crate) mod signal;
 pub(crate) mod sync;
 pub(crate) mod thread;
