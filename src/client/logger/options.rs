@@ -35,7 +35,7 @@ pub struct RecordOptions {
     pub warns: bool,
     /// Whether a followed record keeps its fields (the option `follow.fields`).
     pub follows_fields: bool,
-    /// The names in the `redact` option.
+    /// What the options `redact` and `redact.detect` hide.
     pub redacted: Option<Names>,
 }
 
@@ -58,7 +58,7 @@ impl RecordOptions {
             writes_lines: settings.all_destinations().any(Settings::writes_adapter_lines),
             writes_only_lines: settings.all_destinations().all(Settings::writes_adapter_lines)
                 && settings.batch.console == Console::None,
-            redacted: settings.batch.redact.as_deref().map(Names::new),
+            redacted: settings.batch.redacted(),
         }
     }
 }
