@@ -36,7 +36,7 @@ pub(crate) struct Arguments {
     #[arg(long = "set", value_name = "NAME=VALUE")]
     set: Vec<String>,
     /// Send only how the program ended, for one that logs through the library. After a failure,
-    /// that record has the end of its output, in which redact masks nothing.
+    /// that record has the end of its output, to which redact and redact.detect apply.
     #[arg(long)]
     pub(super) exit_only: bool,
     /// The program and its arguments.
