@@ -28,6 +28,12 @@ impl<'a> Quote<'a> {
         self.bytes.ends_with(b"\"") && !self.bytes.len().is_multiple_of(2)
     }
 
+    /// Returns whether the same mark precedes it. Each search stops at that one, so that all of
+    /// them together take linear time.
+    pub(super) fn may_close(self, text: &[u8]) -> bool {
+        text[..self.end - 1].iter().rev().any(|byte| Some(byte) == self.bytes.last())
+    }
+
     /// Returns whether it can be the end of a string in valid JSON, judging by what follows.
     pub(super) fn may_end_json_string(self, text: &[u8]) -> bool {
         if !self.is_of_json() {

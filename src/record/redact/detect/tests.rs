@@ -58,6 +58,15 @@ fn a_secret_is_masked_inside_a_json_string() {
 }
 
 #[test]
+fn a_quote_that_can_close_no_string_does_not_end_a_password() {
+    let names = names("", ALL);
+    for line in ["password=\" hunter2X\"", "password=\",1hunter2X\"", "password=a'!hunter2X b"] {
+        let masked = redact(&names, line);
+        assert!(!masked.contains("hunter2X"), "{masked}");
+    }
+}
+
+#[test]
 fn harmless_text_stays() {
     let names = names("", ALL);
     for line in [

@@ -45,7 +45,7 @@ pub(super) fn value_at(text: &[u8], start: usize, extent: Extent, place: Place) 
     if let Some(quote) = opening_quote(text, start) {
         let ends_outer_string = quote.may_end_json_string(text)
             || text.get(quote.end).is_some_and(u8::is_ascii_whitespace);
-        let is_empty = place == Place::Unknown && ends_outer_string;
+        let is_empty = place == Place::Unknown && ends_outer_string && quote.may_close(text);
         let end = if is_empty { quote.end } else { quote.closing(text).contents_end };
         return Value { range: quote.end..end, is_quoted: true };
     }
@@ -116,8 +116,9 @@ fn unquoted_end(text: &[u8], start: usize, extent: Extent) -> usize {
     let mut at = start;
     while at < text.len() {
         if let Some(quote) = Quote::at(text, at) {
-            // Before a letter or a digit, it is a part of the value.
-            if !text.get(quote.end).is_some_and(u8::is_ascii_alphanumeric) {
+            // Before a letter or a digit, or with no string to end, it is a part of the value.
+            let precedes_word = text.get(quote.end).is_some_and(u8::is_ascii_alphanumeric);
+            if !precedes_word && quote.may_close(text) {
                 return at;
             }
 
