@@ -63,7 +63,7 @@ impl Burst {
         self.is_late = is_late && line.is_empty();
 
         // This settles most lines of a log.
-        if *trace == Trace::Start && has_same_header(record, line) {
+        if matches!(trace, Trace::Start | Trace::Log) && has_same_header(record, line) {
             return is_postgres_detail(record, line);
         }
 
