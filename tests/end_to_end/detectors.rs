@@ -18,7 +18,7 @@ fn log_secrets(log: &Client) {
         log.flush(TIMEOUT).unwrap();
         logdrive::info!(log, "cannot reach db://app:{}@db", SECRET);
         logdrive::info!(log, db_password = SECRET, "started");
-        log.log(Severity::Info, &format!("mail to {SECRET}@example.test")).unwrap();
+        log.log(Severity::Info, format!("mail to {SECRET}@example.test")).unwrap();
     }
 }
 

@@ -44,7 +44,8 @@ fn a_signal_that_the_program_sends_to_its_group_does_not_come_back() {
 /// prints `saved` at the signal, and otherwise ends by itself after `seconds`.
 fn stopped_as_nobody(seconds: u32) -> String {
     format!(
-        r#"exec 3> >(read -r _ && kill -TERM 1)
+        r#"fifo=$(mktemp -u); mkfifo $fifo; {{ read -r _ && kill -TERM 1; }} <$fifo &
+        exec 3>$fifo; rm $fifo
         exec {AS_NOBODY} bash -c 'trap "echo saved; exit" TERM; echo >&3; sleep {seconds} & wait'"#
     )
 }
