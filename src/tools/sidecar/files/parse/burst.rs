@@ -12,6 +12,8 @@ use memchr::{memchr, memchr_iter, memrchr};
 
 use crate::record::Severity;
 use crate::tools::sidecar::files::parse::json::Members;
+use crate::tools::sidecar::files::parse::lines::first_line;
+use crate::tools::sidecar::files::parse::logfmt::is_logfmt;
 use crate::tools::sidecar::files::parse::multiline::{
     self, Continuation, Multiline, TIME_SEARCH_BYTES, Trace,
 };
@@ -104,6 +106,7 @@ impl Burst {
         if has_time(line) || !expects(trace, record, line) {
             return false;
         }
+        // A logfmt logger escapes line breaks.
         if starts_event(line) || shares_tag(record, line) || is_logfmt(record) {
             return false;
         }
@@ -248,11 +251,6 @@ fn is_drawing(line: &[u8]) -> bool {
     line.iter().all(is_punctuation) && !matches!(line, [b'{' | b'[', ..])
 }
 
-/// Such a logger escapes line breaks.
-fn is_logfmt(record: &[u8]) -> bool {
-    record.iter().find(|byte| !byte.is_ascii_lowercase()) == Some(&b'=')
-}
-
 /// Returns whether the first line of `record` ends with a colon, or has no message after its level.
 fn announces_more(record: &[u8]) -> bool {
     let line = first_line(record).trim_ascii_end();
@@ -264,8 +262,4 @@ fn announces_more(record: &[u8]) -> bool {
             && severity::of_name(word).is_some()
     };
     line.ends_with(b":") || last_word.is_some_and(is_level)
-}
-
-fn first_line(record: &[u8]) -> &[u8] {
-    &record[..memchr(b'\n', record).unwrap_or(record.len())]
 }

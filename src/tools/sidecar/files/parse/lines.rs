@@ -172,6 +172,11 @@ fn add_clean_line<'a>(
     (!starts_record).then(|| (&record[..end], &record[end + 1..]))
 }
 
+#[inline]
+pub(super) fn first_line(record: &[u8]) -> &[u8] {
+    &record[..memchr(b'\n', record).unwrap_or(record.len())]
+}
+
 pub(crate) fn without_line_ending(line: &[u8]) -> &[u8] {
     let line = line.strip_suffix(b"\n").unwrap_or(line);
     line.strip_suffix(b"\r").unwrap_or(line)

@@ -59,3 +59,9 @@ fn split_name(text: &[u8]) -> Option<(&[u8], &[u8])> {
     let is_word = first.is_ascii_alphabetic() || matches!(first, b'_' | b'@');
     is_word.then_some((name, rest.strip_prefix(b"=")?))
 }
+
+/// Returns whether `line` begins with a lower-case name and an equals sign.
+#[inline]
+pub(super) fn is_logfmt(line: &[u8]) -> bool {
+    line.iter().find(|byte| !byte.is_ascii_lowercase()) == Some(&b'=')
+}

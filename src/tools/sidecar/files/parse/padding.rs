@@ -1,5 +1,6 @@
 //! Tells a log line whose first column is padded, as by `%(levelname)8s`, from a continuation.
 
+use crate::tools::sidecar::files::parse::lines::first_line;
 use crate::tools::sidecar::files::parse::severity;
 use crate::tools::sidecar::time::{RawTimestamp, split_digits};
 
@@ -32,7 +33,7 @@ pub(super) fn has_time(line: &[u8]) -> bool {
 
 /// .NET writes a header such as `fail: Shop[0]`, and indents the message by its label's width.
 fn is_dotnet_message(record: &[u8], line: &[u8]) -> bool {
-    let header = record.split(|byte| *byte == b'\n').next().unwrap_or_default();
+    let header = first_line(record);
     matches!(header.trim_ascii_end(), [b'a'..=b'z', _, _, _, b':', b' ', .., b'0'..=b'9', b']'])
         && line.starts_with(b"      ")
 }

@@ -9,6 +9,7 @@ use super::{is_field, of_name, of_object, of_value, rank};
 use crate::record::Severity;
 use crate::tools::sidecar::files::parse::header::{Token, Tokens, is_address, is_weekday};
 use crate::tools::sidecar::files::parse::json::Members;
+use crate::tools::sidecar::files::parse::logfmt::is_logfmt;
 use crate::tools::sidecar::time::{RawTimestamp, ZoneSuffix, after_iso_time, split_digits};
 
 /// How far into a text line a level may start. logfmt lines are searched further.
@@ -72,8 +73,7 @@ struct Header {
 /// Returns the first level in the header of `line`, which is the part before the message. A level
 /// that may belong to the message never gives a result below `default`.
 pub(super) fn of(line: &[u8], default: Severity) -> Option<Severity> {
-    let is_logfmt = line.iter().find(|byte| !byte.is_ascii_lowercase()) == Some(&b'=');
-    let limit = line.len().min(if is_logfmt { LOGFMT_BYTES_MAX } else { SEARCH_BYTES });
+    let limit = line.len().min(if is_logfmt(line) { LOGFMT_BYTES_MAX } else { SEARCH_BYTES });
 
     let mut at = 0;
     while at < limit {

@@ -3,10 +3,10 @@
 
 use std::sync::LazyLock;
 
-use memchr::memchr;
 use memchr::memmem::{self, Finder};
 
 use crate::record::Severity;
+use crate::tools::sidecar::files::parse::lines::first_line;
 use crate::tools::sidecar::files::parse::multiline;
 use crate::tools::sidecar::settings::severity_of_priority;
 use crate::tools::sidecar::time::split_digits;
@@ -28,8 +28,8 @@ pub(crate) fn of(record: &[u8]) -> Option<Severity> {
         return Some(Severity::Warn);
     }
 
-    let end = memchr(b'\n', record).unwrap_or(record.len());
-    let is_failure = is_ruby_exception(&record[..end]) || end < record.len() && has_trace(record);
+    let line = first_line(record);
+    let is_failure = is_ruby_exception(line) || line.len() < record.len() && has_trace(record);
     is_failure.then_some(Severity::Error)
 }
 
@@ -90,8 +90,7 @@ pub(crate) fn is_warning(record: &[u8]) -> bool {
 
 /// Returns whether the first line of `record` has a name such as `KeyError` or `File.Error`.
 pub(crate) fn names_exception(record: &[u8]) -> bool {
-    let line = &record[..memchr(b'\n', record).unwrap_or(record.len())];
-    let mut names = line.split(|byte| !byte.is_ascii_alphanumeric() && *byte != b'.');
+    let mut names = first_line(record).split(|byte| !byte.is_ascii_alphanumeric() && *byte != b'.');
     let has_suffix =
         |name: &[u8], suffix: &[u8]| name.len() > suffix.len() && name.ends_with(suffix);
     names.any(|name| has_suffix(name, b"Error") || has_suffix(name, b"Exception"))
