@@ -510,6 +510,23 @@ mod zookeeper {
     }
 
     #[test]
+    fn a_node_that_an_operator_deletes_stays_deleted() {
+        let fleet = Fleet::without_receivers();
+        let mut server = Server::start(&fleet.namespace, &fleet.env.file("zookeeper"));
+        let _receiver = fleet.receiver(0, &["--register", MEMBER]);
+        let node = format!("/logdrive/receivers/{}", host_port(0));
+        server.execute(&format!("await {node}"));
+        server.execute(&format!("delete {node}"));
+
+        // Each check has a connection, and one may be under way. A registration would take another.
+        let member = "127.0.0.1".parse().unwrap();
+        fleet.namespace.count_connects(member);
+        wait::until("it has checked", || fleet.namespace.connects(member) >= 2);
+        server.execute("alone");
+        server.execute(&format!("absent {node}"));
+    }
+
+    #[test]
     fn a_frozen_member_is_left_for_the_next_one() {
         let fleet = Fleet::start();
         let mut server = Server::start(&fleet.namespace, &fleet.env.file("zookeeper"));

@@ -7,6 +7,7 @@ brings them). Says `ready` when it serves, then answers every line with `ok`:
     delete PATH
     hide PATH         an ACL that lets nobody read the node
     persistent PATH   fails unless the node is persistent
+    absent PATH       fails if the node exists
     await PATH        waits for the node, and fails after a minute
     alone             fails unless all other sessions end, long before they would expire
     kill              SIGKILL of the server
@@ -60,6 +61,8 @@ try:
             client.set_acls(words[0], [make_acl("world", "anyone", admin=True)])
         elif command == "persistent":
             assert client.exists(words[0]).ephemeralOwner == 0
+        elif command == "absent":
+            assert not client.exists(words[0])
         elif command == "await":
             created = threading.Event()
             if not client.exists(words[0], watch=lambda _, created=created: created.set()):

@@ -10,14 +10,14 @@ use std::time::Duration;
 use crate::config::{Config, TransportSettings};
 use crate::outputs::transport::discovery::Hosts;
 #[cfg(feature = "zookeeper")]
-use crate::outputs::transport::discovery::{create_node, has_node};
+use crate::outputs::transport::discovery::{create_node, creation_time};
 use crate::outputs::transport::host::{authority, parse_host};
 use crate::primitives::clock::Clock;
 use crate::tools::service;
 
 const ZOOKEEPER_PORT: u16 = 2181;
 const RETRY_INTERVAL: Duration = Duration::from_secs(2);
-/// How often the node is checked. Each check has a brief session, because ZooKeeper limits the
+/// How often the node's parent is checked. Each check has a brief session, because ZooKeeper limits the
 /// connections per address.
 const CHECK_INTERVAL: Duration = Duration::from_secs(15);
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
@@ -92,20 +92,33 @@ impl Registry {
     ) -> Result<(), Box<dyn Error>> {
         let node = self.node(listen, advertise)?;
         let thread = std::thread::Builder::new().name("register".to_owned());
-        let _detached = thread.spawn(move || stay_registered(&self.members, &node))?;
+        let _detached = thread.spawn(move || self.stay_registered(&node))?;
         Ok(())
     }
-}
 
-/// Creates the node, and creates it again whenever ZooKeeper has lost it.
-fn stay_registered(members: &[(String, u16)], node: &str) {
-    register(members, node);
-    loop {
-        std::thread::sleep(CHECK_INTERVAL);
-        // An outage needs no warning, since the node normally outlasts it.
-        if has_node(members, node) == Ok(false) {
-            service::warn(&format!("{node} is gone from ZooKeeper; registering it again"));
-            register(members, node);
+    /// Creates the node, and creates it again whenever ZooKeeper has lost its data.
+    fn stay_registered(&self, node: &str) {
+        loop {
+            register(&self.members, node);
+            self.await_data_loss();
+            service::warn(&format!("ZooKeeper has lost {}; registering again", self.path));
+        }
+    }
+
+    /// Returns once the parent is gone, or another receiver has created it anew. The absence of the
+    /// node itself is no loss, because an operator deletes it to retire a receiver.
+    fn await_data_loss(&self) {
+        let mut original = None;
+        loop {
+            // An outage needs no warning, since the nodes normally outlast it.
+            if let Ok(found) = creation_time(&self.members, &self.path) {
+                original = original.or(found);
+                if found.is_none() || found != original {
+                    return;
+                }
+            }
+
+            std::thread::sleep(CHECK_INTERVAL);
         }
     }
 }
@@ -130,7 +143,7 @@ fn create_node(_members: &[(String, u16)], _node: &str) -> Result<(), String> {
 }
 
 #[cfg(not(feature = "zookeeper"))]
-fn has_node(_members: &[(String, u16)], _node: &str) -> Result<bool, String> {
+fn creation_time(_members: &[(String, u16)], _node: &str) -> Result<Option<i64>, String> {
     Err(NOT_BUILT.to_owned())
 }
 

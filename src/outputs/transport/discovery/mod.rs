@@ -29,7 +29,7 @@ pub(crate) use srv::SrvSource;
 #[cfg(feature = "zookeeper")]
 pub(crate) use zookeeper::ZooKeeperSource;
 #[cfg(all(feature = "zookeeper", feature = "cli"))]
-pub(crate) use zookeeper::{create_node, has_node};
+pub(crate) use zookeeper::{create_node, creation_time};
 
 /// The maximum number of hosts in a server list, which is the load balancer's limit on endpoints.
 pub(crate) const HOSTS_MAX: usize = 1024;

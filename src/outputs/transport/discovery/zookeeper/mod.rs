@@ -98,11 +98,11 @@ pub(crate) fn create_node(members: &[(String, u16)], path: &str) -> Result<(), S
     created.map_err(|error| error.to_string())
 }
 
-/// Returns whether the node exists.
+/// Returns when the node was created, in milliseconds since the epoch, if it exists.
 #[cfg(feature = "cli")]
-pub(crate) fn has_node(members: &[(String, u16)], path: &str) -> Result<bool, String> {
-    let exists = Session::connect(members).and_then(|session| session.exists(path));
-    exists.map_err(|error| error.to_string())
+pub(crate) fn creation_time(members: &[(String, u16)], path: &str) -> Result<Option<i64>, String> {
+    let time = Session::connect(members).and_then(|session| session.creation_time(path));
+    time.map_err(|error| error.to_string())
 }
 
 fn read_children(session: &Session, path: &str) -> Result<Children, SessionError> {

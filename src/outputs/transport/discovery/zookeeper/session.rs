@@ -116,9 +116,9 @@ impl Session {
     }
 
     #[cfg(feature = "cli")]
-    pub(super) fn exists(&self, path: &str) -> Result<bool, SessionError> {
+    pub(super) fn creation_time(&self, path: &str) -> Result<Option<i64>, SessionError> {
         let status = wait(&self.worker.runtime, self.client.check_stat(path))?;
-        Ok(status.is_some())
+        Ok(status.map(|status| status.ctime))
     }
 
     /// Creates a persistent node and its ancestors, unless it exists.
@@ -127,7 +127,7 @@ impl Session {
         use zookeeper_client::{Acls, CreateMode};
 
         // Creating a node needs the permission even if it exists.
-        if self.exists(path)? {
+        if self.creation_time(path)?.is_some() {
             return Ok(());
         }
         let options = CreateMode::Persistent.with_acls(Acls::anyone_all());
