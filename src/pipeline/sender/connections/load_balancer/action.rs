@@ -53,7 +53,7 @@ pub enum CloseReason {
     AcknowledgementDeadline,
     /// A step of connecting took longer than `connect_timeout`.
     ConnectDeadline,
-    /// A preferred endpoint has not accepted the TCP connection within `PREFERRED_REACH_TIME`.
+    /// An endpoint that has a backup has missed its earlier deadline for connecting.
     ReachDeadline,
     /// The endpoint or address was removed, or fewer lanes are needed.
     EndpointRemoved,
@@ -75,7 +75,7 @@ impl CloseReason {
                 "timed out waiting for an acknowledgement (acknowledgement.deadline)"
             }
             Self::ConnectDeadline => "timed out while connecting (connect.timeout)",
-            Self::ReachDeadline => "timed out while connecting (1 s, since it has an SRV backup)",
+            Self::ReachDeadline => "timed out while connecting (early, since it has an SRV backup)",
             Self::EndpointRemoved => "the address was removed from DNS or discovery",
             Self::HeartbeatMissed => "no response to a heartbeat",
             Self::Rebind => "reconnecting to rebalance load",

@@ -66,7 +66,7 @@ pub(super) enum Phase {
     Idle,
     Backoff,
     Resolving { until: Moment },
-    // `reach_by` is an earlier deadline, which only the TCP connection must meet.
+    // `reach_by` is the earlier deadline of a server that has a backup.
     Connecting { deadline: Moment, reach_by: Option<Moment> },
     Handshaking { deadline: Moment },
     Ready,

@@ -188,14 +188,15 @@ fn an_invalid_endpoint_list_is_rejected_as_a_whole() {
 }
 
 #[test]
-fn only_the_tcp_connection_to_a_preferred_endpoint_gets_a_single_second() {
+fn a_preferred_endpoint_gets_a_second_for_tcp_and_half_the_timeout_for_tls() {
     let endpoint = Endpoint { id: EndpointId(0), host: "server".to_owned(), port: 9092 };
     let options = Options { connect_timeout: seconds(10), ..Options::default() };
 
-    // In the last row, the endpoint is like a Kafka broker whose bootstrap server is preferred.
+    // In the last rows, the endpoint is like a Kafka broker whose bootstrap server is preferred.
     for (preferred, is_reached, expected) in [
         (EndpointId(0), false, (1, CloseReason::ReachDeadline)),
-        (EndpointId(0), true, (10, CloseReason::ConnectDeadline)),
+        (EndpointId(0), true, (5, CloseReason::ReachDeadline)),
+        (EndpointId(1), true, (10, CloseReason::ConnectDeadline)),
         (EndpointId(1), false, (10, CloseReason::ConnectDeadline)),
     ] {
         let start = Moment(1);
