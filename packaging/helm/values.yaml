@@ -145,6 +145,9 @@ verify:
   topics: []
   # With `receiver.sharedClaim`, after scaling the receivers down: their earlier number.
   directories: 0
+  # Also read a receiver that is not ready, as with a full volume. The label `source` of the metrics
+  # is then RELEASE-receiver-N.NAMESPACE.svc:9092, and not RELEASE-receiver-N.RELEASE.NAMESPACE.svc:9092.
+  readsUnready: false
   # Further flags of `logdrive verify`.
   extraArgs: []
   # Without `urls`, it connects to Kafka, or to receivers with TLS, as the relays or the sidecar do.

@@ -70,12 +70,14 @@
 {{- toJson (mergeOverwrite $parameters (include "logdrive.escaped" $options | fromJson)) }}
 {{- end }}
 
-{{/* It names each receiver's own Service, because the clients' leaves out those that are not ready. */}}
+{{/* Each receiver is named through the clients' Service, or through its own, which needs no readiness. */}}
 {{- define "logdrive.receivers.readerUrl" -}}
 {{- $service := printf "%s.%s.svc" .Release.Name .Release.Namespace }}
+{{- $readsUnready := or .isSearch (eq (toString .Values.verify.readsUnready) "true") }}
+{{- $domain := ternary (printf "%s.svc" .Release.Namespace) $service $readsUnready }}
 {{- $hosts := list }}
 {{- range until (int .Values.receiver.replicas) }}
-{{- $hosts = append $hosts (printf "%s-receiver-%d.%s.svc:9092" $.Release.Name . $.Release.Namespace) }}
+{{- $hosts = append $hosts (printf "%s-receiver-%d.%s:9092" $.Release.Name . $domain) }}
 {{- end }}
 {{- $scheme := include "logdrive.receivers.scheme" . }}
 {{- $parameters := include "logdrive.login" (list . "reader") | fromYaml }}

@@ -10,7 +10,7 @@ sidecar.: [enabled, to, options, watermarksTopic, serviceNames, includeAnnotatio
   deletedBytesMax, terminationGracePeriodSeconds, createPriorityClass, updateStrategy, {{ $container }}, {{ $pod }}]
 receiver.: [enabled, forward, replicas, storage, storageClassName, sharedClaim, keep, keepBytes, compress,
   updateStrategy, {{ $container }}, {{ $pod }}]
-verify.: [enabled, since, until, urls, topics, directories, options, {{ $container }}, {{ $pod }}]
+verify.: [enabled, since, until, urls, topics, directories, readsUnready, options, {{ $container }}, {{ $pod }}]
 sidecar.serviceAccount.: [annotations]
 receiver.serviceAccount.: [annotations]
 verify.serviceAccount.: [annotations]

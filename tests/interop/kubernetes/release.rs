@@ -63,9 +63,9 @@ impl<'a> Fleet<'a> {
     fn command(&self, workload: &str, index: usize, metrics: SocketAddr) -> Command {
         let env = &self.host.env;
         let replacements = [
-            ("logs-receiver-0.monitoring.svc:9092", self.addresses[0].to_string()),
-            ("logs-receiver-1.monitoring.svc:9092", self.addresses[1].to_string()),
-            ("logs-receiver-2.monitoring.svc:9092", self.addresses[2].to_string()),
+            ("logs-receiver-0.logs.monitoring.svc:9092", self.addresses[0].to_string()),
+            ("logs-receiver-1.logs.monitoring.svc:9092", self.addresses[1].to_string()),
+            ("logs-receiver-2.logs.monitoring.svc:9092", self.addresses[2].to_string()),
             ("logs.monitoring.svc:9092", self.hosts()),
             ("0.0.0.0:9092", self.addresses[index].to_string()),
             ("0.0.0.0:9598", metrics.to_string()),
@@ -323,6 +323,12 @@ fn the_notes_reach_a_receiver_that_is_not_ready_and_clients_do_not() {
     assert_eq!(read, [["logs-receiver-0"], ["logs-receiver-1"]]);
     assert_eq!(resolve("logs.monitoring.svc"), ["logs-receiver-0"]);
 
+    // The verifier's names are the values of a label, which queries may select.
+    let verifier = pod_template(&cluster, VERIFY).to_string();
+    assert!(verifier.contains("//logs-receiver-0.logs.monitoring.svc:9092,"), "{verifier}");
+
+    let notes = install(&cluster, "--set receiver.replicas=2,verify.readsUnready=true").unwrap();
+    assert!(!notes.contains("unknown values"), "{notes}");
     let verifier = pod_template(&cluster, VERIFY).to_string();
     assert!(verifier.contains(hosts), "{verifier}");
 }
