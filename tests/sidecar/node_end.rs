@@ -3,6 +3,8 @@
 //! A deleted pod has a `deletionTimestamp`, and logs until its containers have ended. A finished or
 //! evicted pod stays in the API server, and only a selector for its phase tells it from the others.
 
+use std::fs;
+
 use serde_json::{Value, json};
 
 use crate::Host;
@@ -134,6 +136,22 @@ fn a_pod_that_outlasts_the_wait_makes_the_node_unknown() {
         let _watch = node.run_and_terminate(flags, &[terminating(owned_by("Job"))], "first");
         node.assert_exit(true);
     }
+}
+
+#[test]
+fn a_draining_sidecar_takes_the_grace_period_from_its_own_pod() {
+    let host_name = fs::read_to_string("/proc/sys/kernel/hostname").unwrap();
+    let mut own = terminating(pod("2", "logdrive"));
+    own["metadata"]["name"] = host_name.trim().into();
+    // The default of 30 s would leave no time to wait, beside two deadlines of a minute.
+    own["metadata"]["deletionGracePeriodSeconds"] = 3600.into();
+    let pods = [terminating(owned_by("Job")), own];
+
+    let mut node = Node::new();
+    let _watch = node.run_and_terminate(&["--drain-on-exit"], &pods, "first");
+    node.server.request_unfinished().list(&pods);
+    node.server.request_unfinished().list(&pods[1..]);
+    node.assert_exit(false);
 }
 
 #[test]

@@ -87,6 +87,11 @@ impl PodCache {
         present.map(|entry| entry.metadata.activity).fold(unknown, Activity::max)
     }
 
+    pub(super) fn own_grace_period(&self) -> Option<Duration> {
+        let state = self.state.lock();
+        state.pods.values().filter_map(|entry| entry.metadata.own_grace_period).min()
+    }
+
     pub(super) fn set_listed_activity(&self, activity: Option<Activity>) {
         self.state.lock().listed_activity = activity;
     }

@@ -30,8 +30,8 @@ pub(crate) struct KubernetesFlags {
     #[arg(long, help_heading = HEADING)]
     kubernetes_service_names: bool,
     /// The terminationGracePeriodSeconds of the sidecar's pod, such as 60s. Within it, a sidecar
-    /// that is stopped keeps reading while another pod is terminating [default: 30s with
-    /// --drain-on-exit, otherwise 0s]
+    /// that is stopped keeps reading while another pod is terminating [default: 0s; with
+    /// --drain-on-exit, what the API server shows, or else 30s]
     #[arg(long, value_name = "DURATION", help_heading = HEADING)]
     kubernetes_grace_period: Option<String>,
     /// Directory with the files token and ca.crt [default: that of the pod's service account]

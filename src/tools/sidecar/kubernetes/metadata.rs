@@ -1,6 +1,7 @@
 //! Turns a pod's `metadata` object into the attributes of its records.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use serde::Deserialize;
 
@@ -56,6 +57,7 @@ pub(super) struct ObjectMeta {
     name: String,
     uid: String,
     deletion_timestamp: Option<String>,
+    deletion_grace_period_seconds: Option<u64>,
     labels: BTreeMap<String, String>,
     annotations: BTreeMap<String, String>,
     owner_references: Vec<Owner>,
@@ -79,16 +81,20 @@ impl ObjectMeta {
         // A drain leaves these, so they would put every removed node in doubt.
         let is_part_of_node = self.annotations.contains_key(MIRROR)
             || self.owner().is_some_and(|owner| owner.kind == "DaemonSet");
-        // A sidecar of another kind of owner must not wait for itself either.
-        let is_own = os::host_name().is_some_and(|host| host == self.name);
 
-        if is_part_of_node || is_own || self.has_opted_out() {
+        // A sidecar of another kind of owner must not wait for itself either.
+        if is_part_of_node || self.is_own() || self.has_opted_out() {
             Activity::None
         } else if self.deletion_timestamp.is_some() {
             Activity::Terminating
         } else {
             Activity::Running
         }
+    }
+
+    /// Whether this is the sidecar's pod. With `hostNetwork`, that is not recognised.
+    fn is_own(&self) -> bool {
+        os::host_name().is_some_and(|host| host == self.name)
     }
 
     fn has_opted_out(&self) -> bool {
@@ -150,6 +156,8 @@ pub(crate) struct PodMetadata {
     pub(crate) attributes: Vec<(String, String)>,
     pub(crate) is_excluded: bool,
     pub(super) activity: Activity,
+    /// Set for the sidecar's own pod, once that is being deleted.
+    pub(super) own_grace_period: Option<Duration>,
     /// Whether attributes were left out because of the limits.
     pub(crate) is_truncated: bool,
 }
@@ -169,6 +177,8 @@ impl PodMetadata {
         let mut metadata = Self::of_node(config.node());
         metadata.is_excluded = pod.has_opted_out();
         metadata.activity = pod.activity();
+        metadata.own_grace_period =
+            pod.deletion_grace_period_seconds.filter(|_| pod.is_own()).map(Duration::from_secs);
 
         if let Some(Owner { kind, name, .. }) = pod.owner() {
             metadata.add("pod_owner".to_owned(), &format!("{kind}/{name}"));

@@ -68,6 +68,11 @@ impl PodWatcher {
         self.cache.activity()
     }
 
+    /// Returns the grace period of the sidecar's pod, if the watch has shown its deletion.
+    pub(crate) fn own_grace_period(&self) -> Option<Duration> {
+        self.cache.own_grace_period()
+    }
+
     fn list_activity(&self) -> Option<Activity> {
         // A server that is known to fail must not delay the stop.
         let runtime = self.runtime.as_ref().filter(|_| self.cache.is_watching())?;

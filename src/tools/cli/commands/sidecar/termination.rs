@@ -19,14 +19,12 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// Returns once no pod is terminating, or the rest of the grace period is needed for the stop.
 /// `drains` is the `--drain-on-exit` flag.
 pub(super) fn await_pods(pipelines: &mut [Pipeline], drains: bool) {
-    // Without that flag, the next run is expected to read the rest.
-    let default = if drains { GRACE_PERIOD } else { Duration::ZERO };
     let clock = Clock::start();
     let start = clock.moment();
     let mut has_announced = false;
 
     loop {
-        let longest = pipelines.iter().map(|pipeline| wait_max(pipeline, default)).max();
+        let longest = pipelines.iter().map(|pipeline| wait_max(pipeline, drains)).max();
         let left = longest.unwrap_or_default().saturating_sub(clock.moment().since(start));
         if left.is_zero() {
             return;
@@ -45,13 +43,18 @@ pub(super) fn await_pods(pipelines: &mut [Pipeline], drains: bool) {
 }
 
 /// Checks the pods of `pipeline`, and returns for how long after the signal it should keep reading.
-fn wait_max(pipeline: &Pipeline, default_grace_period: Duration) -> Duration {
+fn wait_max(pipeline: &Pipeline, drains: bool) -> Duration {
     let Some(watcher) = &pipeline.pod_watcher else { return Duration::ZERO };
     if watcher.check_activity() != Activity::Terminating {
         return Duration::ZERO;
     }
 
-    let grace_period = watcher.config().grace_period().unwrap_or(default_grace_period);
+    let grace_period = match watcher.config().grace_period() {
+        Some(configured) => configured,
+        None if drains => watcher.own_grace_period().unwrap_or(GRACE_PERIOD),
+        // The next run is expected to read the rest.
+        None => Duration::ZERO,
+    };
     let stop = pipeline.close_deadline.saturating_mul(2).saturating_add(STOP_MARGIN);
     grace_period.saturating_sub(stop)
 }
