@@ -58,8 +58,9 @@ sidecar:
   # The value of --records: lines, traces or a regex.
   records: traces
   # The disk space for logs that the kubelet has deleted and the sidecar has not read, as when its
-  # spool is full. Beyond it, the oldest are lost. With "", they can fill the node's disk.
-  deletedBytesMax: 1GiB
+  # spool is full. Beyond it, the oldest are lost. Give a size, or `auto` to keep a fifth of the disk
+  # free. With "", they can fill the node's disk.
+  deletedBytesMax: auto
   # With Docker, pod logs are symbolic links into this directory. Other runtimes can use "".
   dockerLogs: /var/lib/docker/containers
   # Further flags of `logdrive sidecar`, such as --parse=json.

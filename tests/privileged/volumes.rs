@@ -2,7 +2,7 @@
 
 use std::env;
 use std::fs::{self, File, Permissions};
-use std::net::SocketAddr;
+use std::net::{SocketAddr, TcpStream};
 use std::os::unix::fs::{MetadataExt, PermissionsExt, chown, lchown, symlink};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
@@ -10,6 +10,7 @@ use std::process::{Child, Command, Stdio};
 use logdrive::internals::sys::file::create_private_directory;
 use tempfile::TempDir;
 
+use crate::support::listeners::Metrics;
 use crate::support::{self, ReceiverProcess, wait};
 
 pub(super) const ROOT: u32 = 0;
@@ -553,5 +554,30 @@ fn replicas_on_a_network_file_system_warn_only_if_their_locks_are_separate() {
         } else {
             wait::until("the first warns", || first.text().contains("its own directory"));
         }
+    }
+}
+
+#[test]
+fn a_deleted_log_is_given_up_only_if_it_takes_the_last_fifth_of_its_disk() {
+    // The log has 24 MB, which is more than the spool holds.
+    for (size, is_lost) in [("size=64m", false), ("size=26m", true)] {
+        let mut pod = Pod::new();
+        let log = pod.mount("logs", "tmpfs", &[size]).join("app.log");
+        fs::write(&log, format!("{:01999}\n", 0).repeat(12_000)).unwrap();
+
+        let metrics = support::reserved_address();
+        let (url, address) = (pod.url(), metrics.to_string());
+        let mut command = pod.command(ROOT, &["sidecar", "--to", &url, "--metrics", &address]);
+        command.args(["--tail", text(&log), "--start=beginning", "--deleted-bytes-max=auto"]);
+        let _sidecar = pod.start(command.args(["--set=spool.bytes_max=16MiB", "--set=codec=none"]));
+        let sum = |name| Metrics(metrics).sum(name);
+        wait::until("it has the file open", || {
+            TcpStream::connect(metrics).is_ok() && sum("records_accepted_total") > 0
+        });
+
+        fs::remove_file(&log).unwrap();
+        let (held, lost) = ("files_deleted_bytes", "files_lost_bytes_total");
+        wait::until("it has noticed the deletion", || sum(held) + sum(lost) > 0);
+        assert_eq!(sum(lost) > 0, is_lost, "{size}");
     }
 }

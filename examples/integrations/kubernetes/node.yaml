@@ -31,7 +31,7 @@ spec:
             - --start=beginning
             - --records=traces
             # In a long outage, the logs that the kubelet deletes must not fill the node's disk.
-            - --deleted-bytes-max=1GiB
+            - --deleted-bytes-max=auto
             - --spool=/var/lib/logdrive
             - --set=attributes=host:$(NODE_NAME)
             - --metrics=0.0.0.0:9598

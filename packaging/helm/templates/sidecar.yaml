@@ -12,7 +12,7 @@
 {{- $logsIn := and (.Values.auth).writers (include "logdrive.sidecar.usesReceivers" .) }}
 {{- $isOld := include "logdrive.hasOldSidecar" . }}
 {{- /* After `--reuse-values`, newer values are absent. */}}
-{{- $deletedBytesMax := include "logdrive.text" (dig "deletedBytesMax" "1GiB" $values) }}
+{{- $deletedBytesMax := include "logdrive.text" (dig "deletedBytesMax" "auto" $values) }}
 {{- $graceSeconds := include "logdrive.text" $values.terminationGracePeriodSeconds | default "60" }}
 {{- if and (not $values.priorityClassName) (include "logdrive.isOn" $values.createPriorityClass) }}
 {{- $_ := set $values "priorityClassName" (printf "logdrive.%s.%s" .Release.Namespace .Release.Name) }}

@@ -267,7 +267,7 @@ fn the_sidecar_gets_its_limits_on_the_node_unless_its_image_lacks_their_flags() 
     install_released(&cluster, RELEASES[1], &json!({}));
     let own = "--set sidecar.deletedBytesMax=64MiB,sidecar.terminationGracePeriodSeconds=300";
     let cases = [
-        ("--reuse-values", Some("1GiB"), Some("60s"), 60),
+        ("--reuse-values", Some("auto"), Some("60s"), 60),
         (own, Some("64MiB"), Some("300s"), 300),
         ("--set sidecar.deletedBytesMax=", None, Some("60s"), 60),
         ("--set sidecar.extraArgs={--deleted-bytes-max=2GiB}", Some("2GiB"), Some("60s"), 60),

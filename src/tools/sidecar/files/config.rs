@@ -8,8 +8,9 @@ use serde::Deserialize;
 
 use crate::Client;
 use crate::client::logger::adapter_api::AdapterApi;
-use crate::config::{Config, parse_bytes, parse_duration, preset, unexpanded_path};
+use crate::config::{Config, parse_duration, preset, unexpanded_path};
 use crate::record::Severity;
+use crate::tools::sidecar::files::deleted_limit::DeletedLimit;
 use crate::tools::sidecar::files::globs;
 use crate::tools::sidecar::files::parse::multiline::Multiline;
 use crate::tools::sidecar::files::parse::timestamp::Timestamps;
@@ -65,7 +66,8 @@ pub(crate) struct TailFlags {
     #[arg(long, requires = "tail", help_heading = HEADING)]
     strip_escapes: bool,
     /// Limit the disk space of the deleted files that stay open until they are read, as in an
-    /// outage. Beyond it, the oldest are lost. It applies to each glob [default: no limit]
+    /// outage. Beyond it, the oldest are lost. It applies to each glob. With `auto`, they may grow
+    /// while a fifth of the disk is free [default: no limit]
     #[arg(long, value_name = "SIZE", requires = "tail", help_heading = HEADING)]
     deleted_bytes_max: Option<String>,
 }
@@ -292,17 +294,13 @@ impl Tail {
     }
 
     fn compile(&self, client: Option<&Client>) -> Result<Vec<Rule>, Box<dyn Error>> {
-        let size = |text: &str| {
-            parse_bytes(text).ok_or_else(|| {
-                format!("invalid deleted_bytes_max `{text}`: use a size such as `1GiB`")
-            })
-        };
+        let deleted_limit = self.deleted_bytes_max.as_deref().map(DeletedLimit::parse);
         let rule = Rule {
             pattern: Pattern::default(),
             exclude: self.exclude.compile(|glob| glob.contains('/') && !glob.starts_with("**/"))?,
             archives: self.archives.compile(|_| true)?,
             starts_at_end: self.start != Some(StartPosition::Beginning),
-            deleted_bytes_max: self.deleted_bytes_max.as_deref().map(size).transpose()?,
+            deleted_bytes_max: deleted_limit.transpose()?,
             format: self.format(client)?,
         };
 

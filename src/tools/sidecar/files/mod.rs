@@ -16,7 +16,7 @@
 //! | identify them | `reconcile` (the decisions), `contents` (their I/O), `fingerprint` |
 //! | resume them after a boot | `power_failure` |
 //! | read them | `reader`, `handles`, `archive`, `parse`, `pods` |
-//! | remember them | `table`, `checkpoint`, `store`, `retire` |
+//! | remember them | `table`, `checkpoint`, `store`, `retire`, `deleted_limit` |
 //! | vouch for them | `coverage`, `goals`, `unseen`, `truncation` |
 //!
 //! `pipe` applies the same parser to the output of a program, for `logdrive run`.
@@ -43,6 +43,7 @@ pub(crate) mod config;
 mod contents;
 mod control;
 mod coverage;
+mod deleted_limit;
 mod fingerprint;
 #[cfg(any(test, fuzzing))]
 pub(crate) mod fuzz;

@@ -47,6 +47,7 @@ pub(crate) fn rotated_files(table: &mut Table, handles: &mut Handles, now: Now) 
     let mut rotated: Vec<Generation> = rotated.cloned().collect();
     rotated.sort_by_key(|known| known.unread_bytes() == 0);
 
+    let limits = limits(&rotated, handles);
     let mut deleted = Deleted::default();
     let mut by_glob = HashMap::<&str, u64>::new();
     for known in &rotated {
@@ -64,8 +65,8 @@ pub(crate) fn rotated_files(table: &mut Table, handles: &mut Handles, now: Now) 
 
         let Some(metadata) = metadata.filter(|metadata| metadata.nlink() == 0) else { continue };
         let held = by_glob.entry(rule.pattern.as_str()).or_default();
-        let is_within_limit =
-            rule.deleted_bytes_max.is_none_or(|max| *held + metadata.len() <= max);
+        let limit = limits.get(rule.pattern.as_str());
+        let is_within_limit = limit.is_none_or(|max| *held + metadata.len() <= *max);
         let is_finished = is_read && quiet >= DELETED_QUIET;
         if is_within_limit && !is_finished {
             *held += metadata.len();
@@ -85,6 +86,22 @@ pub(crate) fn rotated_files(table: &mut Table, handles: &mut Handles, now: Now) 
         });
     }
     deleted
+}
+
+/// Returns the present limit of each glob that has `deleted_bytes_max` and a deleted file.
+fn limits<'a>(rotated: &'a [Generation], handles: &Handles) -> HashMap<&'a str, u64> {
+    let mut by_glob = HashMap::new();
+    for known in rotated {
+        let Some(rule) = &known.rule else { continue };
+        let Some(limit) = rule.deleted_bytes_max else { continue };
+        let Some(file) = handles.get(known.saved.id) else { continue };
+        let Some(metadata) = file.metadata().ok().filter(|it| it.nlink() == 0) else { continue };
+
+        let (_, _, held) = by_glob.entry(rule.pattern.as_str()).or_insert((limit, file, 0));
+        *held += metadata.len();
+    }
+
+    by_glob.into_iter().map(|(glob, (limit, file, held))| (glob, limit.bytes(file, held))).collect()
 }
 
 /// Returns whether the file is deleted, with no sign of a writer. A container's log is deleted only

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use glob::Pattern;
 
+use crate::tools::sidecar::files::deleted_limit::DeletedLimit;
 use crate::tools::sidecar::files::parse::Format;
 use crate::tools::sidecar::files::{globs, symlinks};
 
@@ -20,7 +21,7 @@ pub(crate) struct Rule {
     /// Whether to skip what the files contain when the glob is scanned for the first time.
     pub(crate) starts_at_end: bool,
     /// The most disk space that deleted files may occupy because they are not read yet.
-    pub(crate) deleted_bytes_max: Option<u64>,
+    pub(crate) deleted_bytes_max: Option<DeletedLimit>,
     pub(crate) format: Format,
 }
 
