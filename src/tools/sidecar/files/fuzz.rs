@@ -61,6 +61,7 @@ pub fn log_file(file: &[u8]) {
                 offset: offset as u64,
                 bytes,
                 boundary,
+                holes_until: file.len() as u64 / 2,
                 pipe: None,
             };
             offset += parser.parse(input, format, &mut progress, &mut SizeCheck, now);

@@ -117,6 +117,7 @@ impl PipeParser {
             offset: self.offset,
             bytes: &self.pending,
             boundary,
+            holes_until: 0,
             pipe: Some(self.pipe),
         };
         let mut sink = TimedSink {

@@ -89,6 +89,7 @@ fn preview(
         offset: 0,
         bytes: &bytes,
         boundary: if length > bytes.len() as u64 { Boundary::BufferFull } else { Boundary::Final },
+        holes_until: 0,
         pipe: None,
     };
     let mut sample = Sample::default();

@@ -266,11 +266,14 @@ impl Reader {
         let location = first.location.as_deref().unwrap_or(path);
         let links = &|| session.links.get_or_init(|| symlinks::follow(path, location)).clone();
         let pod = session.pod.as_deref();
-        let input = Input { path, links, pod, prefix, offset, bytes, boundary, pipe: None };
+        let previous_bytes = bytes.len() - window.unread().len();
+        let start = offset + previous_bytes as u64;
+        let holes_until = holes_until(first, known, start);
+        let input =
+            Input { path, links, pod, prefix, offset, bytes, boundary, holes_until, pipe: None };
 
         let emitted = self.parser.counts.emitted;
         let progress = &mut session.progress;
-        let previous_bytes = bytes.len() - window.unread().len();
         let mut consumed = 0;
         let mut awaits_next_file = false;
         if window.is_end && self.has_next_file(table, known) {
@@ -300,7 +303,6 @@ impl Reader {
             known.previous = progress.previous;
         });
 
-        let start = offset + previous_bytes as u64;
         let hole = progress.hole.take().and_then(|hole| hole.checked_sub(start));
         self.hole = hole.and_then(|index| new_hole(table, known, window, index)).or(self.hole);
 
@@ -439,6 +441,16 @@ impl Reader {
 fn is_of_removed_container(known: &Generation) -> bool {
     let path = &known.saved.path;
     known.is_deleted && known.location.as_ref() == Some(path) && pod::is_container_path(path)
+}
+
+/// Returns [`Input::holes_until`] for an input that begins in `first`, and has the unread bytes of
+/// `known` from the offset `start` on.
+fn holes_until(first: &Generation, known: &Generation, start: u64) -> u64 {
+    let limit = |generation: &Generation| generation.holes_until.unwrap_or_default();
+    match limit(known).saturating_sub(known.cursor.offset) {
+        0 => limit(first),
+        unread => start + unread,
+    }
 }
 
 /// Returns the file offset of the hole at `index` of the unread bytes of `window`, unless no line

@@ -332,7 +332,7 @@ impl<'a> Pass<'a> {
 
     fn assign(&mut self, number: u32, index: usize) {
         let file = &self.files[index];
-        let now = self.now.moment;
+        let (now, booted_at) = (self.now.moment, self.booted_at);
         self.taken[index] = true;
         self.table.update(number, |known| {
             let path = &known.saved.path;
@@ -350,6 +350,10 @@ impl<'a> Pass<'a> {
             if known.saved.state == State::Lost || is_live_again {
                 known.saved.state = State::Active;
             }
+
+            // Only a file that an earlier run has seen, or that is older than the boot, was cut.
+            let is_new = known.saved.stamp == Stamp::default() && file.stamp.modified > booted_at;
+            known.holes_until.get_or_insert(if is_new { 0 } else { file.stamp.size });
 
             known.saved.id = file.id;
             known.saved.stamp = file.stamp;

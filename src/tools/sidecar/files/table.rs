@@ -38,6 +38,9 @@ pub(crate) struct Generation {
     pub(crate) is_truncated: bool,
     /// Whether its deleted file was closed with unread lines, because of `deleted_bytes_max`.
     pub(crate) is_given_up: bool,
+    /// The size up to which a power failure may have left a hole. NULs that are written later are
+    /// text. It is `None` until this run has found the file.
+    pub(crate) holes_until: Option<u64>,
     /// A hole that begins before this offset gets no warning: it has had one, is preallocated
     /// space, or is older than the first scan.
     pub(crate) holes_known_until: u64,
@@ -53,6 +56,7 @@ impl Generation {
         Self {
             cursor: saved.committed,
             emitted: 0,
+            holes_until: None,
             holes_known_until: if saved.ends_with_nuls() { saved.stamp.size } else { 0 },
             saved,
             rule: None,

@@ -30,7 +30,7 @@ pub(crate) fn is_padded(prefix: &[u8]) -> bool {
 
 /// Returns the index of the first hole in a file's `input`, other than one at its start.
 pub(super) fn find(input: Input<'_>, format: &Format) -> Option<usize> {
-    if input.pipe.is_some() {
+    if input.offset >= input.holes_until {
         return None;
     }
 
@@ -52,6 +52,7 @@ pub(super) fn find(input: Input<'_>, format: &Format) -> Option<usize> {
         run.len() >= INNER_BYTES_MIN || offset.is_multiple_of(BLOCK_BYTES as u64)
     };
 
-    let hole = runs(input.bytes).filter(|run| run.start > 0).find(is_hole)?;
+    let is_old = |run: &Range<usize>| input.offset + (run.start as u64) < input.holes_until;
+    let hole = runs(input.bytes).take_while(is_old).filter(|run| run.start > 0).find(is_hole)?;
     Some(start_of(&hole))
 }

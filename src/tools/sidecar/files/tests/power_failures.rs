@@ -190,6 +190,9 @@ fn a_preallocated_file_is_no_doubt() {
 fn a_sparse_start_and_a_hole_from_before_the_first_run_are_no_doubt() {
     let mut rig = Rig::new("*.log", "");
     rig.append("old.log", lines(0..10) + &"\0".repeat(100) + &lines(10..20));
+    rig.pass(1_000);
+    rig.booted_at = rig.now.wall;
+    rig.pass(1_000);
     assert_ships(&mut rig, &lines(0..20));
 
     rig.append("app.log", "\0".repeat(1 << 20) + &lines(20..30));
@@ -239,5 +242,25 @@ fn nuls_that_pad_a_field_or_a_line_are_shipped_without_a_doubt() {
             rig.kill();
         }
         assert!(!rig.warnings.contains("app.log"), "{}", rig.warnings);
+    }
+}
+
+#[test]
+fn nuls_that_are_logged_while_the_source_runs_are_text() {
+    let buffer = |text: &str, bytes: usize| format!("{text}{}", "\0".repeat(bytes));
+    for logged in [
+        format!("got {}\n", buffer("PING\n", 1000)),
+        format!("got {} from a client\n", buffer("PING", 250)),
+    ] {
+        // The first file is known from an earlier run, and the second is new.
+        let mut rig = shipped(100, "");
+        rig.start();
+        rig.run(1);
+        rig.append("app.log", &logged);
+        assert_ships(&mut rig, &(lines(0..100) + &logged));
+
+        rig.append("new.log", lines(100..200) + &logged);
+        assert_ships(&mut rig, &(lines(0..100) + &logged + &lines(100..200) + &logged));
+        assert!(!rig.warnings.contains(".log"), "{}", rig.warnings);
     }
 }

@@ -91,6 +91,7 @@ impl Feed {
             offset: self.offset as u64,
             bytes,
             boundary,
+            holes_until: u64::MAX,
             pipe: None,
         };
         let now = Now { moment: Moment(0).after(Duration::from_secs(second)), wall: self.wall };
