@@ -114,6 +114,7 @@ fn a_test_record_changes_no_verdict_and_adds_no_run() {
             let output = logdrive(&["verify", "--strict", "--json", dir.to_str().unwrap()]);
             assert!(output.status.success(), "{output:?}");
             let result: Value = serde_json::from_slice(&output.stdout).unwrap();
+            assert_eq!(result["complete"], true, "it corresponds to the exit code");
             ["verdict", "instances", "records"].map(|field| result[field].clone())
         };
         let url = env.url_with_scheme(scheme, &[receiver.address], "");
