@@ -57,6 +57,19 @@ fn a_blocked_console_does_not_prevent_a_stop() {
 }
 
 #[test]
+fn a_blocked_console_does_not_prevent_a_graceful_stop() {
+    let host = Host::new();
+    let script = format!("trap 'exit 0' TERM; {OVERFLOW}; while sleep 0.01; do :; done");
+    let mut run = host.wrapped(&[], &script).spawn().unwrap();
+    // The console's pipe takes 65 of these lines.
+    wait::until("the console is blocked", || host.messages().len() >= 65);
+
+    process::signal(run.id(), "TERM");
+    assert!(await_exit(&mut run).success());
+    assert_loss(&host, "INFO", "it was blocked at the stop");
+}
+
+#[test]
 fn a_signal_that_the_program_survives_or_the_caller_ignores_does_not_cut_the_output() {
     let host = Host::new();
     let script =

@@ -5,8 +5,9 @@ use std::fs::File;
 use std::io::{self, ErrorKind, IsTerminal, Write};
 use std::os::fd::RawFd;
 use std::os::unix::fs::{FileTypeExt, MetadataExt};
+use std::time::Duration;
 
-use libc::{PIPE_BUF, POLLOUT};
+use libc::{PIPE_BUF, POLLOUT, STDERR_FILENO, STDOUT_FILENO};
 use memchr::{memchr, memrchr};
 
 use super::events::{Event, Notifier};
@@ -35,6 +36,12 @@ impl fmt::Display for ConsoleLoss {
             }
         }
     }
+}
+
+/// Returns whether a write to standard output or error would have to wait for its reader.
+pub(super) fn is_blocked() -> bool {
+    let streams = [STDOUT_FILENO, STDERR_FILENO].map(|number| (stream::standard(number), POLLOUT));
+    pipe::poll(streams, Some(Duration::ZERO)).contains(&0)
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]

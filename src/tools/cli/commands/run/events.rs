@@ -9,7 +9,7 @@ use libc::{SIGCHLD, SIGHUP, SIGINT, SIGQUIT, SIGTERM, c_int, pid_t};
 use signal_hook::iterator::SignalsInfo;
 use signal_hook::iterator::exfiltrator::WithRawSiginfo;
 
-use super::console::ConsoleLoss;
+use super::console::{self, ConsoleLoss};
 use crate::primitives::clock::Clock;
 use crate::sys::signal::{forwarding, signals};
 use crate::sys::thread;
@@ -61,6 +61,8 @@ pub(super) struct Events {
     ignored_requests: Vec<c_int>,
     /// Whether the program has ended by a stop request, or one has arrived after its end.
     pub(super) is_stopping: bool,
+    /// Whether a stop request other than SIGHUP has arrived while the console was blocked.
+    pub(super) was_blocked_at_request: bool,
     /// The most serious one that a copier has reported.
     console_loss: Option<ConsoleLoss>,
     pub(super) copiers_running: usize,
@@ -97,6 +99,7 @@ impl Events {
             stop_requests: BTreeSet::new(),
             ignored_requests,
             is_stopping: false,
+            was_blocked_at_request: false,
             console_loss: None,
             copiers_running: 0,
             is_logging: false,
@@ -134,8 +137,7 @@ impl Events {
         match self.receiver.recv_timeout(timeout.unwrap_or(Duration::MAX)).ok()? {
             Event::Signal(signal) => {
                 if STOP_REQUESTS.contains(&signal.number) {
-                    self.stop_requests.insert(signal.number);
-                    self.is_stopping |= !self.ignored_requests.contains(&signal.number);
+                    self.note_stop_request(signal.number);
                 }
                 return Some(signal);
             }
@@ -144,6 +146,17 @@ impl Events {
             Event::LoggerEnded => self.is_logging = false,
         }
         None
+    }
+
+    fn note_stop_request(&mut self, signal: c_int) {
+        self.stop_requests.insert(signal);
+        if self.ignored_requests.contains(&signal) {
+            return;
+        }
+
+        self.is_stopping = true;
+        // SIGHUP may be a request to reload.
+        self.was_blocked_at_request |= signal != SIGHUP && console::is_blocked();
     }
 
     /// Takes events while `condition` holds, for at most `timeout`.

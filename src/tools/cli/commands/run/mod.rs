@@ -118,8 +118,10 @@ fn supervise(arguments: &Arguments, inherited: Inherited) -> Result<Status, Box<
         }
     };
 
-    // A request that the program has survived, such as one to reload, is none to give up.
-    events.is_stopping = ending.is_requested && events.has_any_stop_request();
+    // A request that the program has survived, such as one to reload, is none to give up. But a
+    // program that handles the request and exits would have left a blocked console by itself.
+    let has_obeyed = ending.is_requested && events.has_any_stop_request();
+    events.is_stopping = has_obeyed || events.was_blocked_at_request;
     let ended_at = clock.moment();
 
     if is_process_one() {
