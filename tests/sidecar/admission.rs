@@ -117,9 +117,17 @@ fn datagrams_dropped_in_an_outage_are_reported_even_after_a_restart() {
 fn datagrams_dropped_in_an_outage_are_reported_by_drain() {
     check_drops_in_an_outage(|host, _listener| {
         host.sidecar.take().unwrap().wait().unwrap();
-        host.start_receiver();
         let spool = host.env.spool_dir();
-        let drain = logdrive(&["drain", spool.to_str().unwrap(), "--name=sidecar"]);
+        let arguments = ["drain", spool.to_str().unwrap(), "--name=sidecar"];
+
+        // A failed attempt must leave nothing for which the next one would wait.
+        let wrong = format!("--to=receivers://{}/app", crate::support::reserved_address());
+        let failed = logdrive(&[&arguments[..], &[&wrong, "--deadline=1s"]].concat());
+        assert_eq!(failed.status.code(), Some(1));
+        assert_eq!(crate::support::test_env::slots_below(&spool).len(), 1);
+
+        host.start_receiver();
+        let drain = logdrive(&arguments);
         assert!(drain.status.success(), "{}", String::from_utf8_lossy(&drain.stderr));
     });
 }

@@ -323,36 +323,48 @@ fn deliver(
     let start = clock.moment();
     let mut delivered = Delivered::default();
 
+    // Returns how many records the client has left undelivered.
+    let mut finish = |client: Client| {
+        let used = clock.moment().since(start);
+        delivered.instances.extend(InstanceId::parse(&client.stats().instance));
+        let time_left = deadline.map(|deadline| deadline.saturating_sub(used));
+        let summary = Delivery::start(client, None, is_stopping.clone()).within(time_left).finish();
+
+        let stored = summary.stored;
+        delivered.summary.add(summary);
+        stored
+    };
+
     for together in jobs.chunks(if arguments.to.is_some() { 1 } else { CLIENTS_MAX }) {
         let mut clients = Vec::new();
         for Job { config, group } in together {
             note(attempts, group, &Attempt::Opened(Adopter::from(&config.settings()?)));
-            match start_client(config) {
-                Ok(client) => clients.push(client),
+            match Client::start(config) {
+                Ok(client) => clients.push((config, client)),
                 Err(error) if arguments.to.is_some() => return Err(error.into()),
                 Err(error) => note(attempts, group, &Attempt::Failed(error.to_string())),
             }
         }
 
-        for client in clients {
-            let used = clock.moment().since(start);
-            delivered.instances.extend(InstanceId::parse(&client.stats().instance));
-            let time_left = deadline.map(|deadline| deadline.saturating_sub(used));
-            let delivery = Delivery::start(client, None, is_stopping.clone()).within(time_left);
-            delivered.summary.add(delivery.finish());
+        for (config, client) in clients {
+            // In an outage, the client for the reports would only leave one more orphan.
+            if finish(client) == 0
+                && let Some(client) = start_with_saved_drops(config)
+            {
+                finish(client);
+            }
         }
     }
     Ok(delivered)
 }
 
-/// Starts a client that also sends the loss reports which a sidecar of its name has saved.
-fn start_client(config: &Config) -> Result<Client, crate::Error> {
-    let sources = SourcesDir::below(&SlotDirs::of(&config.settings()?));
-    let Some(drops) = SavedDrops::load(&sources) else { return Client::start(config) };
+/// Starts a client that sends the loss reports which a sidecar of its name has saved, if any.
+fn start_with_saved_drops(config: &Config) -> Option<Client> {
+    let sources = SourcesDir::below(&SlotDirs::of(&config.settings().ok()?));
+    let drops = SavedDrops::load(&sources)?;
 
-    // A source needs room on the disk. Without that, the records are still delivered, and the
-    // reports wait for the next sidecar.
-    Client::start_with(config, vec![Box::new(drops)]).or_else(|_| Client::start(config))
+    // A source needs room on the disk. Without that, the reports wait for the next sidecar.
+    Client::start_with(config, vec![Box::new(drops)]).ok()
 }
 
 fn note(attempts: &mut Attempts, group: &[&FoundSlot], attempt: &Attempt) {
