@@ -330,6 +330,16 @@ fn drain_delivers_the_fallback_of_a_state_dir_that_does_not_exist() {
 }
 
 #[test]
+fn spool_finds_a_fallback_in_the_default_directory() {
+    let mut pod = Pod::new();
+    pod.volume = pod.mount("read-only", "tmpfs", &["ro"]);
+    pod.leave_backlog(USER);
+
+    let spool = pod.logdrive(USER, &["spool", &format!("/dev/shm/logdrive-{USER}"), "--records"]);
+    assert!(spool.text.contains("old 1"), "{spool:?}");
+}
+
+#[test]
 fn rings_that_a_full_volume_cannot_hold_survive_a_kill() {
     let mut pod = Pod::new();
     // It has no room even for a directory.

@@ -18,7 +18,7 @@ use crate::primitives::shell;
 use crate::record::line;
 use crate::storage::inspect::spool::{Bound, SpoolView};
 use crate::storage::slots;
-use crate::storage::slots::{Contents, FoundSlot, Owner};
+use crate::storage::slots::{Contents, FoundSlot, Owner, Scan, fallback};
 
 use crate::tools::cli::dead_letters::replay;
 use crate::tools::cli::delivery::parse_duration;
@@ -92,7 +92,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<Outcome, Box<dyn Error>> {
 
     let all = match &finder {
         Some(finder) => finder.slots(),
-        None => finder::slots_in(&dir)?,
+        None => slots_below(&dir)?,
     };
     let (slots, of_others): (Vec<_>, Vec<_>) =
         all.into_iter().partition(|slot| name.is_none_or(|name| finder::has_name(slot, name)));
@@ -131,6 +131,15 @@ pub(crate) fn run(arguments: &Arguments) -> Result<Outcome, Box<dyn Error>> {
         is_whole && slot.unreadable_arena_bytes.is_none() && !is_gone
     });
     Ok(if is_good { Outcome::Good } else { Outcome::Bad })
+}
+
+/// Lists the slots of `dir`. A default directory also has those that have fallen back into it.
+fn slots_below(dir: &Path) -> Result<Vec<FoundSlot>, Box<dyn Error>> {
+    let mut found = finder::slots_in(dir)?;
+    for root in fallback::roots_in(&Scan::default(), dir) {
+        found.extend(slots::find(&root).unwrap_or_default());
+    }
+    Ok(found)
 }
 
 /// Returns where to search if the user has passed no directory.
