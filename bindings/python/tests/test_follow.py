@@ -507,21 +507,58 @@ def test_ctrl_c_ends_the_run_after_the_finalizers(programs, receiver):
     receiver.verified()
 
 
-def test_the_hook_of_sys_stays_and_an_embedded_console_shows_its_errors(programs, receiver):
-    source = """
-        import code, logging, sys
+@pytest.mark.parametrize("line", ["prnt(1)", "1 +* 2"])
+@pytest.mark.parametrize("imports", ["code, logdrive", "logdrive"])
+def test_an_embedded_console_shows_its_errors(programs, receiver, imports, line):
+    source = f"""
+        import logging, sys, {imports}
+        if sys.argv[2:]:
+            logdrive.follow(sys.argv[2])
+        import code
         class Remote(code.InteractiveConsole):
             def write(self, text):
-                print(text.splitlines()[-1].partition(":")[0])
+                print(text)
         logging.warning("started")
-        for line in sys.argv[1:]:
-            Remote(globals(), "remote").push(line)
-        print(sys.excepthook is sys.__excepthook__)
+        Remote(globals(), "remote").push(sys.argv[1])
     """
-    for line, error in [("prnt(1)", "NameError"), ("1 +* 2", "SyntaxError")]:
-        ended = run(programs, source, line, PYTHON_LOGDRIVE_URL=receiver.url())
-        assert ended.stdout.split()[-2:] == [error, "True"]
-    assert receiver.messages() == ["started", "started"]
+    alone = run(programs, source, line)
+    followed = run(programs, source, line, receiver.url())
+
+    assert "Error" in followed.stdout
+    assert (followed.stdout, followed.stderr) == (alone.stdout, alone.stderr)
+    assert receiver.messages() == ["started"]
+
+
+def test_a_console_still_sets_the_variables_of_sys(programs, receiver):
+    source = """
+        import code, sys
+        class Remote(code.InteractiveConsole):
+            lines = ["prnt(1)"]
+            def raw_input(self, prompt):
+                print(prompt == sys.ps1, hasattr(sys, "last_value"))
+                if not self.lines:
+                    raise EOFError
+                return self.lines.pop()
+        Remote().interact()
+        print(hasattr(sys, "ps1"))
+    """
+    alone = run(programs, source)
+    followed = run(programs, source, PYTHON_LOGDRIVE_URL=receiver.url())
+
+    assert (followed.returncode, followed.stdout) == (0, alone.stdout)
+
+
+def test_exceptiongroup_installs_its_hook_behind_ours(programs, receiver, tmp_path):
+    package = tmp_path / "exceptiongroup"
+    package.mkdir()
+    # What the package does on Python 3.10.
+    (package / "__init__.py").write_text("import sys\nif sys.excepthook is sys.__excepthook__: sys.excepthook = lambda *_: print('group')")
+    source = "import sys, exceptiongroup\nsys.excepthook(KeyError, KeyError('sku'), None)"
+
+    ended = run(programs, source, PYTHON_LOGDRIVE_URL=receiver.url(), PYTHONPATH=str(tmp_path))
+
+    assert ended.stdout == "group\n"
+    assert [it["attributes"]["exception.message"] for it in receiver.records()] == ["'sku'"]
 
 
 @pytest.mark.parametrize("typo", ["prnt(1)", "1 +* 2"])
@@ -564,20 +601,25 @@ def test_a_crash_is_sent_while_another_thread_keeps_the_process_alive(programs, 
         ("if kind is not KeyboardInterrupt:\n  earlier(kind, error, trace)", True),
         ("if kind == KeyboardInterrupt:\n  return\n earlier(kind, error, trace)", True),
         ("earlier(kind, error.with_traceback(None), None)", True),
+        ("if kind is KeyError:\n  earlier(kind, error, trace)", True),
+        ("if kind is OSError:\n  return\n earlier(kind, error, trace)", True),
+        ("sys.__excepthook__(kind, error, trace)", False),
         ("if kind is not KeyboardInterrupt:\n  return\n earlier(kind, error, trace)", False),
         ("if issubclass(kind, KeyboardInterrupt):\n  earlier(kind, error, trace)", False),
         ("if issubclass(kind, (KeyError, KeyboardInterrupt)):\n  return\n earlier(kind, error, trace)", False),
-        ("earlier(kind, kind('****').with_traceback(trace), trace)", False),
-        ("earlier(kind, kind('****'), trace)", False),
-        ("error = kind('****')\n earlier(kind, error, trace)", False),
         ("if kind is KeyboardInterrupt:\n  earlier(kind, error, trace)", False),
         ("if kind is KeyError:\n  return\n earlier(kind, error, trace)", False),
     ],
 )
-def test_a_hook_shows_the_message_only_if_it_always_passes_the_exception_on(programs, receiver, body, is_shown):
+def test_a_hook_shows_the_message_only_if_it_passes_the_exception_on(programs, receiver, body, is_shown):
     hook = f"earlier = sys.excepthook\ndef hook(kind, error, trace):\n {body}\nsys.excepthook = hook"
     [record] = crash(programs, receiver, "", f"exec({hook!r})", "sys")
     assert (SECRET in repr(record)) == is_shown
+
+
+def test_a_hook_that_prints_with_that_of_python_and_then_logs_doubles_nothing(programs, receiver):
+    after = "sys.excepthook = lambda *error: (sys.__excepthook__(*error), logging.critical('died'))"
+    assert [it["value"] for it in crash(programs, receiver, "", after, "sys")] == ["died"]
 
 
 def test_an_earlier_hook_that_restores_that_of_python_still_hides_the_message(programs, receiver):
@@ -586,10 +628,40 @@ def test_an_earlier_hook_that_restores_that_of_python_still_hides_the_message(pr
     assert SECRET not in repr(record)
 
 
-@pytest.mark.parametrize("before", ["sys.excepthook = lambda *error: None", "sys.modules['coverage.execfile'] = sys"])
-def test_a_crash_that_a_runner_passes_to_the_hook_is_sent(programs, receiver, before):
+@pytest.mark.parametrize(("before", "is_shown"), [("", True), ("sys.excepthook = lambda *error: None", False)])
+def test_a_crash_that_a_runner_passes_to_the_hook_is_sent(programs, receiver, before, is_shown):
     after = "exec('try: fail()\\nexcept KeyError: sys.excepthook(*sys.exc_info()); sys.exit(1)')"
-    assert [it["value"] for it in crash(programs, receiver, before, after, "sys")] == ["uncaught exception"]
+    [record] = crash(programs, receiver, before, after, "sys")
+    assert (record["value"], SECRET in repr(record)) == ("uncaught exception", is_shown)
+
+
+@pytest.mark.parametrize(("hook", "sent"), [("excepthook", ["'first'", "'second'"]), ("__excepthook__", [])])
+def test_a_loop_that_goes_on_sends_what_it_passes_to_the_current_hook(programs, receiver, hook, sent):
+    source = f"""
+        import sys
+        for key in ("first", "second"):
+            try:
+                raise KeyError(key)
+            except KeyError:
+                sys.{hook}(*sys.exc_info())
+    """
+    ended = run(programs, source, PYTHON_LOGDRIVE_URL=receiver.url())
+
+    assert (ended.returncode, ended.stderr.count("Traceback")) == (0, 2)
+    assert [it["attributes"]["exception.message"] for it in receiver.records()] == sent
+
+
+@pytest.mark.parametrize("passed", ["error", "kind('****')"])
+@pytest.mark.parametrize("arguments", [["-i"], ["-c", "import code; code.interact(local=globals())"]])
+def test_a_typo_is_no_crash_beside_a_later_hook(receiver, arguments, passed):
+    variables = os.environ | {"PYTHON_LOGDRIVE_URL": receiver.url()}
+    hook = f"sys.excepthook = lambda kind, error, trace, earlier=sys.excepthook: earlier(kind, {passed}, trace)"
+    typed = f"import logging, sys\n{hook}\nlogging.warning('typed')\nprnt(1)\n1 +* 2\n"
+
+    ended = subprocess.run([sys.executable, *arguments], input=typed, env=variables, capture_output=True, text=True, timeout=PATIENCE_SECONDS)
+
+    assert "NameError" in ended.stderr and "SyntaxError" in ended.stderr
+    assert receiver.messages() == ["typed"]
 
 
 @pytest.mark.parametrize("arguments", [["-i"], ["-c", "import code; code.interact(local=globals())"]])

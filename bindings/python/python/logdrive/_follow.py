@@ -78,9 +78,8 @@ def follow(url: str | None = None, *, required: bool = True, **options: Any) -> 
     `logging` and logdrive, one line on standard error says so.
 
     Uncaught exceptions are sent as FATAL, unless the program's own hook logs a record. Such a hook may
-    mask the message, so only the type and frames are sent, unless it was set later and always passes the
-    exception to the earlier hook. An error at a prompt is not sent. If `sys.excepthook` is Python's own, it
-    stays so, and an exception that the program catches and passes to it is not sent.
+    mask the message, so only the type and frames are sent, unless it calls the hook that `follow` has set.
+    What the program passes to that hook is sent too, but an error at a prompt is not.
 
     The exceptions of threads are not sent if a later `threading.excepthook` does not call the earlier one.
     Nor are those of greenlets, `atexit`, `__del__`, or a `Process` that calls `follow` only in its `run`.

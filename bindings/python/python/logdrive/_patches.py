@@ -12,14 +12,14 @@ stays unless its end is listed:
 * GET_LOGGER: `getLogger` of the loggers' manager, while there is a temporary level.
 * FACTORY: the record factory, for a typed format if OpenTelemetry is installed, and for the middleware
   in front of a queue.
-* EXCEPTIONS: `threading.excepthook`, for `follow` or a flight recorder. `sys.excepthook`, for a
-  flight recorder, and for `follow` if it is not Python's own or the program runs under `coverage run`.
+* EXCEPTIONS: `sys.excepthook` and `threading.excepthook`, for `follow` or a flight recorder.
+* CONSOLES: the name `sys` in the module `code`, for `follow`.
 * SHUTDOWN: `threading._shutdown`, for `follow`.
 * EXIT: `os._exit`, for `follow`.
 * BOOTSTRAP: `BaseProcess._bootstrap` of `multiprocessing`, for `follow`.
 * `add_to_config`: an entry in `_config` of its processes, for `follow`.
 * `add_finder`: the first entry of `sys.meta_path`, for `follow`, which waits for the imports of
-  `multiprocessing`, loguru, structlog and coverage.
+  `multiprocessing`, `code`, exceptiongroup, loguru and structlog.
 * UVICORN: the name `signal` in `uvicorn.server`, for any client.
 * UWSGI: `uwsgi.post_fork_hook`, for a handler in the master of uWSGI.
 * STRUCTLOG: the methods of structlog's filtering logger, while there is a flight recorder or a
@@ -65,6 +65,12 @@ class Patch:
         """Returns True also if the replacement has been wrapped, but not if the original is back."""
         entry = self._replaced.get((id(owner), name))
         return entry is not None and vars(owner).get(name, _ABSENT) is not entry[1]
+
+    def unpatched(self, owner: object, name: str) -> object:
+        """Returns an attribute of a module as it would be after `remove`."""
+        value = getattr(owner, name)
+        entry = self._replaced.get((id(owner), name))
+        return entry[1] if entry is not None and value is entry[2] else value
 
     def remove(self, owner: object, name: str) -> None:
         """Restores an attribute. A replacement that has been wrapped in turn stays."""
@@ -116,6 +122,7 @@ LEVEL_METHODS = Patch()
 GET_LOGGER = Patch()
 FACTORY: Callable[[Any], None] = logging.setLogRecordFactory
 EXCEPTIONS = Patch()
+CONSOLES = Patch()
 SHUTDOWN = Patch()
 EXIT = Patch()
 BOOTSTRAP = Patch()

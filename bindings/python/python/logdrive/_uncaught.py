@@ -1,7 +1,8 @@
 """Ships the flight recorders at an uncaught exception, and passes that exception to `follow`.
 
-Consoles and libraries behave differently once `sys.excepthook` is not Python's own. So `follow` wraps it only
-if it has been replaced already, and otherwise reads `sys.last_value` when the main thread ends.
+Only a wrapper in `sys.excepthook` sees what a program or a later hook passes on. `sys.__excepthook__` stays
+as it is, because a program calls it to print without reporting, and PyQt aborts if both are the same.
+The modules `code` and `exceptiongroup` also compare the two, so the wrapper is hidden from them.
 """
 
 from __future__ import annotations
@@ -13,7 +14,7 @@ import os
 import sys
 import threading
 import traceback
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from types import TracebackType
 
 from logdrive import _imports, _native, _patches, _printing
@@ -36,8 +37,6 @@ _has_recorder = False
 # What `watch_for_follower` was given.
 _send: Callable[[logging.LogRecord], None] | None = None
 _observe_all: Callable[[], None] | None = None
-# `sys.excepthook` at that time.
-_first_hook: object = None
 
 
 def watch_for_recorder() -> None:
@@ -54,14 +53,14 @@ def watch_for_follower(send: Callable[[logging.LogRecord], None], observe_all: C
 
     After `observe_all`, each record must reach `note_record` for as long as `in_own_hook` has an entry.
     """
-    global _send, _observe_all, _first_hook
-    _send, _observe_all, _first_hook = send, observe_all, sys.excepthook
-    if sys.excepthook is not sys.__excepthook__:
-        _hook(sys)
-    # `coverage run` catches a crash and calls the hook, which leaves no other sign.
-    _imports.when_imported("coverage.execfile", lambda _: _hook(sys))
+    global _send, _observe_all
+    _send, _observe_all = send, observe_all
 
+    _hook(sys)
     _hook(threading)
+    _imports.when_imported("code", _hide_from_consoles)
+    _imports.while_importing("exceptiongroup", _unhooked)
+
     _hook_shutdown()
     _hook_exit()
     # eventlet replaces the other hook.
@@ -77,7 +76,7 @@ def dump_if_failure(error: BaseException | None) -> None:
 def _hook(module: Any) -> None:
     """Wraps the `excepthook` of `sys` or `threading`, unless ours is called first already."""
     earlier_hook = module.excepthook
-    if getattr(earlier_hook, "__globals__", None) is globals():
+    if _is_ours(earlier_hook):
         return
 
     def hook(*arguments: Any) -> None:
@@ -93,12 +92,52 @@ def _hook(module: Any) -> None:
     _patches.EXCEPTIONS.install(module, "excepthook", hook)
 
 
+def _is_ours(hook: object) -> bool:
+    return getattr(hook, "__globals__", None) is globals()
+
+
+class _SysOfConsoles:
+    """Stands in for `sys` in the module `code`, whose consoles show an error only if the hook is Python's own."""
+
+    def __getattribute__(self, name: str) -> object:
+        return _patches.EXCEPTIONS.unpatched(sys, name)
+
+    def __setattr__(self, name: str, value: object) -> None:
+        setattr(sys, name, value)
+
+    def __delattr__(self, name: str) -> None:
+        delattr(sys, name)
+
+
+def _hide_from_consoles(module: Any) -> None:
+    # A program may have a module of its own with this name.
+    if hasattr(module, "InteractiveInterpreter"):
+        _patches.CONSOLES.install(module, "sys", _SysOfConsoles())
+
+
+@contextlib.contextmanager
+def _unhooked() -> Iterator[None]:
+    """On Python 3.10, `exceptiongroup` prints the members of a group only if it finds Python's own hook."""
+    if not _is_ours(sys.excepthook):
+        yield
+        return
+
+    _patches.EXCEPTIONS.remove(sys, "excepthook")
+    try:
+        yield
+    finally:
+        _hook(sys)
+
+
 def _is_at_prompt(error: BaseException | None) -> bool:
     """Returns whether `sys.excepthook` has been called for a command that somebody has typed."""
     callers = (str(frame.f_globals.get("__name__")) for frame, _ in traceback.walk_stack(sys._getframe()))
     if any(it.partition(".")[0] in _CONSOLES for it in callers):
         return True
-    return hasattr(sys, "ps1") and not (isinstance(error, BaseException) and _has_ended_program(error))
+
+    # A later hook may pass on another exception than the one that Python has reported.
+    reported = vars(sys).get("last_value", error)
+    return hasattr(sys, "ps1") and not (isinstance(reported, BaseException) and _has_ended_program(reported))
 
 
 def _report(error: BaseException | None, hook: Callable[..., object], arguments: tuple[object, ...]) -> None:
@@ -163,7 +202,7 @@ def send_last() -> None:
     error = _unlogged_last()
     if error is not None:
         note_logged(error)
-        _send_if_failure(error, _printing.shows_message(sys.excepthook, _first_hook))
+        _send_if_failure(error, _printing.is_plain(sys.excepthook))
 
 
 def _send_if_failure(error: BaseException, shows_message: bool) -> None:
@@ -232,8 +271,7 @@ def _has_ended_program(error: BaseException) -> bool:
     """pytest and interactive shells also put the exceptions that they catch in `sys.last_value`."""
     trace = _trace_of(error)
     if trace is None:
-        # A program that does not compile has no frame.
-        return isinstance(error, SyntaxError) and _is_program(error.filename)
+        return False
 
     frame = trace.tb_frame
     is_outermost = frame.f_back is None and frame.f_globals.get("__name__") in ("__main__", "runpy")
@@ -245,15 +283,6 @@ def _trace_of(error: BaseException) -> TracebackType | None:
     """A hook may have removed the traceback from the exception."""
     is_last = error is vars(sys).get("last_value")
     return error.__traceback__ or (vars(sys).get("last_traceback") if is_last else None)
-
-
-def _is_program(file: str | None) -> bool:
-    """Returns whether the file of a syntax error is what the interpreter was started with."""
-    if hasattr(sys, "ps1"):
-        return False
-
-    # Python names no file if it cannot decode the script.
-    return file in (None, "<string>", "<stdin>") or os.path.isfile(str(file))
 
 
 def _record_of(error: BaseException, shows_message: bool) -> logging.LogRecord:
