@@ -617,6 +617,26 @@ def test_a_hook_shows_the_message_only_if_it_passes_the_exception_on(programs, r
     assert (SECRET in repr(record)) == is_shown
 
 
+@pytest.mark.parametrize(
+    "body",
+    [
+        "earlier(kind, kind('****'), trace)",
+        "earlier(kind, kind('****').with_traceback(trace), trace)",
+        "earlier(RuntimeError, RuntimeError('****'), None)",
+        "error = kind('****')\n earlier(kind, error, trace)",
+        "error.args = ('****',)\n earlier(kind, error, trace)",
+    ],
+)
+@pytest.mark.parametrize("later", ["", "logdrive.Client('memory://', recorder='debug')"])
+def test_a_changed_exception_is_sent_in_place_of_the_crash(programs, receiver, body, later):
+    hook = f"earlier = sys.excepthook\ndef hook(kind, error, trace):\n {body}\nsys.excepthook = hook"
+    [record] = crash(programs, receiver, "", f"exec({hook!r}); {later}", "sys")
+
+    assert "****" in record["attributes"]["exception.message"]
+    # The source line has the secret in double quotes, and the console shows that line too.
+    assert SECRET not in repr(record).replace(f'raise KeyError("{SECRET}")', "")
+
+
 def test_a_hook_that_prints_with_that_of_python_and_then_logs_doubles_nothing(programs, receiver):
     after = "sys.excepthook = lambda *error: (sys.__excepthook__(*error), logging.critical('died'))"
     assert [it["value"] for it in crash(programs, receiver, "", after, "sys")] == ["died"]

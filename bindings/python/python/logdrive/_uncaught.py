@@ -146,6 +146,11 @@ def _report(error: BaseException | None, hook: Callable[..., object], arguments:
         hook(*arguments)
         return
 
+    # If the program's hook passes on another exception than it was given, that one stands for the crash.
+    given = _given_to_own_hook()
+    if given is not None and given is not error and _is_failure(error):
+        note_logged(given)
+
     shows_message = _printing.is_plain(hook)
     _unlogged.add(id(error))
     if not shows_message:
@@ -205,9 +210,13 @@ def send_last() -> None:
         _send_if_failure(error, _printing.is_plain(sys.excepthook))
 
 
+def _is_failure(error: BaseException) -> bool:
+    """Python does not print the `SystemExit` of a thread, and Ctrl-C is a requested stop."""
+    return not isinstance(error, (SystemExit, KeyboardInterrupt))
+
+
 def _send_if_failure(error: BaseException, shows_message: bool) -> None:
-    # Python does not print the `SystemExit` of a thread, and Ctrl-C is a requested stop.
-    if _send is not None and not isinstance(error, (SystemExit, KeyboardInterrupt)):
+    if _send is not None and _is_failure(error):
         _send(_record_of(error, shows_message))
 
 
@@ -236,10 +245,19 @@ def watch_workers(base: Any) -> None:
 
 def note_record() -> None:
     """Notes that the log gets a record. If the program's own hook writes it, it stands for the exception."""
+    error = _given_to_own_hook()
+    if error is not None:
+        note_logged(error)
+
+
+def _given_to_own_hook() -> BaseException | None:
+    """Returns the exception that a hook of the program's own is reporting in this thread."""
     if in_own_hook and (error := in_own_hook.get(threading.get_ident())) is not None:
-        note_logged(error)
-    elif (error := _unlogged_last()) is not None and _is_in_hook_for(error) and not _printing.is_plain(sys.excepthook):
-        note_logged(error)
+        return error
+
+    error = _unlogged_last()
+    is_given = error is not None and _is_in_hook_for(error) and not _printing.is_plain(sys.excepthook)
+    return error if is_given else None
 
 
 def note_logged(error: BaseException | None) -> None:
@@ -264,7 +282,10 @@ def _is_in_hook_for(error: BaseException) -> bool:
 
     values = list(frame.f_locals.values())
     values += [member for it in values if type(it) is tuple for member in it]
-    return any(it is error for it in values)
+
+    # A hook may have assigned a masked exception to its parameter.
+    trace = _trace_of(error)
+    return any(it is error or it is trace for it in values)
 
 
 def _has_ended_program(error: BaseException) -> bool:
