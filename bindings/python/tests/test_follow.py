@@ -671,6 +671,17 @@ def test_a_loop_that_goes_on_sends_what_it_passes_to_the_current_hook(programs, 
     assert [it["attributes"]["exception.message"] for it in receiver.records()] == sent
 
 
+@pytest.mark.parametrize("call", ["report()", "thread = threading.Thread(target=report); thread.start(); thread.join()"])
+@pytest.mark.parametrize("arguments", [["-i"], ["-c", "import code; code.interact(local=globals())"]])
+def test_what_a_program_passes_to_the_hook_is_sent_beside_a_prompt(receiver, arguments, call):
+    variables = os.environ | {"PYTHON_LOGDRIVE_URL": receiver.url()}
+    typed = f"import sys, threading\nreport = lambda: sys.excepthook(KeyError, KeyError('sku'), None)\nprnt(1)\n{call}\n"
+
+    subprocess.run([sys.executable, *arguments], input=typed, env=variables, capture_output=True, text=True, timeout=PATIENCE_SECONDS)
+
+    assert [it["attributes"]["exception.type"] for it in receiver.records()] == ["builtins.KeyError"]
+
+
 @pytest.mark.parametrize("passed", ["error", "kind('****')"])
 @pytest.mark.parametrize("arguments", [["-i"], ["-c", "import code; code.interact(local=globals())"]])
 def test_a_typo_is_no_crash_beside_a_later_hook(receiver, arguments, passed):

@@ -23,8 +23,8 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from typing import Any
 
-# The packages whose prompts pass their user's errors to `sys.excepthook`.
-_CONSOLES = ("code", "_pyrepl", "IPython")
+# The methods in which consoles, including those of Python 3.13 and IDLE, pass their user's errors to `sys.excepthook`.
+_CONSOLE_METHODS = ("runcode", "showsyntaxerror", "showtraceback")
 
 # The `id` of each exception that a hook is reporting, until a handler gets a record with it.
 _unlogged: set[int] = set()
@@ -84,7 +84,7 @@ def _hook(module: Any) -> None:
         if _has_recorder:
             dump_if_failure(error)
 
-        if module is sys and _is_at_prompt(error):
+        if module is sys and _is_at_prompt():
             earlier_hook(*arguments)
         else:
             _report(error, earlier_hook, arguments)
@@ -129,15 +129,23 @@ def _unhooked() -> Iterator[None]:
         _hook(sys)
 
 
-def _is_at_prompt(error: BaseException | None) -> bool:
-    """Returns whether `sys.excepthook` has been called for a command that somebody has typed."""
-    callers = (str(frame.f_globals.get("__name__")) for frame, _ in traceback.walk_stack(sys._getframe()))
-    if any(it.partition(".")[0] in _CONSOLES for it in callers):
-        return True
+def _is_at_prompt() -> bool:
+    """Returns whether a prompt has called `sys.excepthook`, for a command that somebody has typed."""
+    for frame, _ in traceback.walk_stack(sys._getframe()):
+        if frame.f_code.co_name in _CONSOLE_METHODS:
+            return True
+        if frame.f_code.co_name == "<module>":
+            # The program or the typed command is still running, so the call is its own.
+            return False
 
-    # A later hook may pass on another exception than the one that Python has reported.
-    reported = vars(sys).get("last_value", error)
-    return hasattr(sys, "ps1") and not (isinstance(reported, BaseException) and _has_ended_program(reported))
+    # Python's basic prompt has no frame. It runs in the main thread, and sets this variable before the call.
+    is_main_thread = threading.get_ident() == threading.main_thread().ident
+    return is_main_thread and hasattr(sys, "last_traceback") and _is_typed(sys.last_traceback)
+
+
+def _is_typed(trace: TracebackType | None) -> bool:
+    """Returns whether an error comes from Python's basic prompt, where a syntax error has no traceback."""
+    return hasattr(sys, "ps1") and (trace is None or trace.tb_frame.f_code.co_filename.startswith("<stdin"))
 
 
 def _report(error: BaseException | None, hook: Callable[..., object], arguments: tuple[object, ...]) -> None:
@@ -296,8 +304,7 @@ def _has_ended_program(error: BaseException) -> bool:
 
     frame = trace.tb_frame
     is_outermost = frame.f_back is None and frame.f_globals.get("__name__") in ("__main__", "runpy")
-    is_typed = hasattr(sys, "ps1") and frame.f_code.co_filename.startswith("<stdin")
-    return is_outermost and not is_typed
+    return is_outermost and not _is_typed(trace)
 
 
 def _trace_of(error: BaseException) -> TracebackType | None:
