@@ -7,7 +7,6 @@ import logging
 import logging.handlers
 import multiprocessing
 import os
-import pickle
 import queue
 import signal
 import subprocess
@@ -712,7 +711,3 @@ def test_a_crash_is_sent_if_its_hook_ends_the_process(programs, receiver, end):
     after = f"import os; sys.excepthook = lambda *error, earlier=sys.excepthook: (earlier(*error), {end})"
     crash(programs, receiver, "", after, "sys")
     assert receiver.drained().count("uncaught exception") == 1
-
-
-def test_the_function_that_ends_a_process_can_still_be_pickled(follower):
-    assert pickle.loads(pickle.dumps(os._exit)) is os._exit

@@ -143,8 +143,6 @@ class Follower:
 
     def flush(self, timeout: float | None = None) -> bool:
         """Waits for delivery, and returns whether nothing was lost, as `Client.flush` does."""
-        # The caller may be an exception hook that ends the process next.
-        _uncaught.send_last()
         return self.client.flush(timeout)
 
     def stop(self, timeout: float | None = None) -> bool:
@@ -153,7 +151,6 @@ class Follower:
         An exit flushes without this call.
         """
         if _observing.follower is self:
-            _uncaught.send_last()
             _observing.stop()
 
         is_flushed = self.flush(timeout)

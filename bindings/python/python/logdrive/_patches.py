@@ -14,8 +14,6 @@ stays unless its end is listed:
   in front of a queue.
 * EXCEPTIONS: `sys.excepthook` and `threading.excepthook`, for `follow` or a flight recorder.
 * CONSOLES: the name `sys` in the module `code`, for `follow`.
-* SHUTDOWN: `threading._shutdown`, for `follow`.
-* EXIT: `os._exit`, for `follow`.
 * BOOTSTRAP: `BaseProcess._bootstrap` of `multiprocessing`, for `follow`.
 * `add_to_config`: an entry in `_config` of its processes, for `follow`.
 * `add_finder`: the first entry of `sys.meta_path`, for `follow`, which waits for the imports of
@@ -123,8 +121,6 @@ GET_LOGGER = Patch()
 FACTORY: Callable[[Any], None] = logging.setLogRecordFactory
 EXCEPTIONS = Patch()
 CONSOLES = Patch()
-SHUTDOWN = Patch()
-EXIT = Patch()
 BOOTSTRAP = Patch()
 UVICORN = Patch()
 UWSGI = Patch()

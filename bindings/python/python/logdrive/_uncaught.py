@@ -10,7 +10,6 @@ from __future__ import annotations
 import atexit
 import contextlib
 import logging
-import os
 import sys
 import threading
 import traceback
@@ -61,10 +60,7 @@ def watch_for_follower(send: Callable[[logging.LogRecord], None], observe_all: C
     _imports.when_imported("code", _hide_from_consoles)
     _imports.while_importing("exceptiongroup", _unhooked)
 
-    _hook_shutdown()
-    _hook_exit()
-    # eventlet replaces the other hook.
-    atexit.register(send_last)
+    atexit.register(_send_last)
 
 
 def dump_if_failure(error: BaseException | None) -> None:
@@ -174,47 +170,10 @@ def _report(error: BaseException | None, hook: Callable[..., object], arguments:
         note_logged(error)
 
 
-def _hook_shutdown() -> None:
-    """Sends the main thread's exception before Python waits for the other threads, which may never end."""
-    original = getattr(threading, "_shutdown")
-
-    def shutdown() -> None:
-        try:
-            send_last()
-        finally:
-            try:
-                original()
-            except BaseException as error:
-                _hide_own_frame(error)
-                raise
-
-    _patches.SHUTDOWN.install(threading, "_shutdown", shutdown)
-
-
-def _hook_exit() -> None:
-    """A hook may end the process at once, so that other threads do not keep it alive."""
-    original = os._exit
-
-    def _exit(status: int) -> None:
-        with contextlib.suppress(Exception):
-            send_last()
-        original(status)
-
-    # pickle finds a function by these names.
-    _exit.__module__, _exit.__qualname__ = "os", "_exit"
-    _patches.EXIT.install(os, "_exit", _exit)
-
-
-def _hide_own_frame(error: BaseException) -> None:
-    """Removes the frame that has caught an exception from its traceback, which will be printed."""
-    error.__traceback__ = error.__traceback__ and error.__traceback__.tb_next
-
-
-def send_last() -> None:
-    """Sends the exception that has ended the main thread, once."""
+def _send_last() -> None:
+    """Sends the exception that has ended the main thread. A later hook, such as that of Rich, need not call ours."""
     error = _unlogged_last()
     if error is not None:
-        note_logged(error)
         _send_if_failure(error, _printing.is_plain(sys.excepthook))
 
 
@@ -241,7 +200,8 @@ def watch_workers(base: Any) -> None:
             try:
                 own_run()
             except BaseException as error:
-                _hide_own_frame(error)
+                # The printed traceback has no frame of ours.
+                error.__traceback__ = error.__traceback__ and error.__traceback__.tb_next
                 _send_if_failure(error, shows_message=True)
                 raise
 
