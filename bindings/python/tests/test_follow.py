@@ -641,6 +641,12 @@ def test_a_hook_that_prints_with_that_of_python_and_then_logs_doubles_nothing(pr
     assert [it["value"] for it in crash(programs, receiver, "", after, "sys")] == ["died"]
 
 
+def test_a_later_hook_that_restores_ours_still_hides_the_message(programs, receiver):
+    hook = "sys.excepthook = lambda *error, earlier=sys.excepthook: setattr(sys, 'excepthook', earlier)"
+    [record] = crash(programs, receiver, "", hook, "sys")
+    assert SECRET not in repr(record)
+
+
 def test_an_earlier_hook_that_restores_that_of_python_still_hides_the_message(programs, receiver):
     hook = "sys.excepthook = lambda *error: setattr(sys, 'excepthook', sys.__excepthook__)"
     [record] = crash(programs, receiver, hook, "", "sys")

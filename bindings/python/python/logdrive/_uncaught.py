@@ -173,8 +173,12 @@ def _report(error: BaseException | None, hook: Callable[..., object], arguments:
 def _send_last() -> None:
     """Sends the exception that has ended the main thread. A later hook, such as that of Rich, need not call ours."""
     error = _unlogged_last()
-    if error is not None:
-        _send_if_failure(error, _printing.is_plain(sys.excepthook))
+    if error is None:
+        return
+
+    # Ours would have sent it. So if ours is in place, it has been restored since another hook reported the crash.
+    shows_message = _printing.is_plain(sys.excepthook) and not _is_ours(sys.excepthook)
+    _send_if_failure(error, shows_message)
 
 
 def _is_failure(error: BaseException) -> bool:
