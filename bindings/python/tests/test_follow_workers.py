@@ -116,6 +116,48 @@ def test_the_first_call_of_a_spawned_worker_ignores_what_it_has_inherited(progra
     assert (receiver.messages(), ended.stderr) == (["order"], "WARNING:root:order\n")
 
 
+def test_a_spawned_worker_gets_no_copy_of_the_object_of_a_callback(programs, receiver):
+    source = """
+        import functools, logging, multiprocessing, sys, logdrive
+        class Service:
+            def __getstate__(self):
+                print("pickled")
+                return {}
+            def __call__(self, warning):
+                pass
+        if __name__ == "__main__":
+            for callback in (Service().__call__, Service(), functools.partial(print, Service()), [Service()].append):
+                logdrive.follow(sys.argv[1], on_warning=callback)
+                child = multiprocessing.get_context("spawn").Process(target=logging.warning, args=["order"])
+                child.start()
+                child.join()
+    """
+    assert (run(programs, source, receiver.url()).stdout, receiver.messages()) == ("", ["order"] * 4)
+
+
+def test_a_spawned_worker_inherits_functions_paths_and_the_members_of_enumerations(programs, down, tmp_path):
+    source = """
+        import enum, logging, multiprocessing, pathlib, sys, logdrive
+        class Secret(str, enum.Enum):
+            CARD = "card"
+        class Folder:
+            def __fspath__(self):
+                return sys.argv[2]
+        def warned(warning):
+            print(multiprocessing.current_process().name)
+        def work():
+            logging.warning("order", extra={"card": "4111"})
+            print(sorted(logdrive._observing.follower._options))
+        if __name__ == "__main__":
+            logdrive.follow(sys.argv[1], on_warning=warned, redact=Secret.CARD, spool_dir=Folder(), state_dir=pathlib.Path(sys.argv[2]))
+            child = multiprocessing.get_context("spawn").Process(target=work, name="worker")
+            child.start()
+            child.join()
+    """
+    printed = run(programs, source, down, tmp_path / "spool").stdout.splitlines()
+    assert {"worker", "['on_warning', 'redact', 'spool_dir', 'state_dir']"} <= set(printed)
+
+
 def test_a_worker_that_cannot_import_logdrive_runs_and_says_so(programs, receiver):
     source = """
         import multiprocessing, sys

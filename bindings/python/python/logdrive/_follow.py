@@ -57,8 +57,8 @@ def follow(url: str | None = None, *, required: bool = True, **options: Any) -> 
     instead, and returns a follower that gets no records.
 
     The workers of `multiprocessing` follow too, with any start method. One that is not forked begins
-    after it has imported the main module, and lacks an `on_warning` that cannot be pickled. Its own first
-    call ignores what it has inherited.
+    after it has imported the main module, and lacks an `on_warning` that is no module-level function. Its
+    own first call ignores what it has inherited.
 
     The first handler that accepts a record decides what is sent, after its filters. With a plain
     `logging.Formatter`, that is the message with its extras and exception. Any other formatter, or

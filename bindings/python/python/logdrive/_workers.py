@@ -7,7 +7,10 @@ the URL, which may hold credentials, is neither in a worker's arguments nor in i
 from __future__ import annotations
 
 import contextlib
+import operator
+import os
 from collections.abc import Callable
+from types import BuiltinFunctionType, FunctionType, ModuleType
 
 from logdrive import _patches
 
@@ -43,7 +46,7 @@ class _Entry:
         url, options, warns = self.current() or (None, {}, False)
         # The parent has emptied the file for `mode="w"`.
         inherited = {name: value for name, value in options.items() if name != "mode"}
-        call = _Call(_arrive, self.current, self.start, url, _converted(pickle.dumps, inherited))
+        call = _Call(_arrive, self.current, self.start, url, _converted(lambda it: pickle.dumps(_plain(it)), inherited))
 
         # Only built-in names, because a pickle cannot catch an error.
         return eval, ("exec(source) or entry", {"source": _ARRIVAL, "pickled": pickle.dumps(call), "warns": warns})
@@ -75,6 +78,23 @@ def _arrive(
     if url is not None:
         start(url, _converted(pickle.loads, options))
     return _Entry(current, start)
+
+
+def _plain(value: Any) -> object:
+    """Returns an option's value without the program's objects, or raises TypeError.
+
+    The copy of an object, such as that of a bound method, may be large, or close the worker's descriptors when it is freed.
+    """
+    import datetime
+
+    # A function is pickled by its name.
+    is_builtin = isinstance(value, BuiltinFunctionType) and isinstance(value.__self__, ModuleType)
+    if is_builtin or value is None or type(value) in (bool, float, datetime.time, FunctionType):
+        return value
+    if isinstance(value, (str, os.PathLike)):
+        # For the member of an enumeration, `str` would return the name.
+        return str.__str__(os.fspath(value))
+    return operator.index(value)
 
 
 def _converted(convert: Callable[[Any], Any], options: dict[str, Any]) -> dict[str, Any]:
