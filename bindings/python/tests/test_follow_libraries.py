@@ -36,6 +36,8 @@ def test_a_record_that_is_passed_to_loguru_arrives_once_as_loguru_shows_it(progr
             handler.target = logger.bind()
         logging.basicConfig(handlers=[handler], level=0, format="%(message)s")
         logger.configure(patcher=lambda it: it.update(message=it["message"].replace("sesame", "***")))
+        logger.remove()
+        logger.add(os.devnull, level="INFO")
         logger.add(Sink(os.environ["PYTHON_LOGDRIVE_URL"]), level="INFO", format="{{message}}")
         for _ in range(3):
             logging.debug("hidden")
@@ -44,6 +46,103 @@ def test_a_record_that_is_passed_to_loguru_arrives_once_as_loguru_shows_it(progr
     """
     ended = run(programs, source, PYTHON_LOGDRIVE_URL=receiver.url(**options))
     assert (receiver.messages(), warnings_of(ended)) == (["token ***"] * 3 + ["own"], [])
+
+
+INTERCEPTING = """
+        import logging, os, sys, logdrive
+        from loguru import logger
+        from logdrive.loguru import Sink
+        url = os.environ["PYTHON_LOGDRIVE_URL"]
+        class Intercepting(logging.Handler):
+            def emit(self, record):
+                logger.opt(exception=record.exc_info).bind(card=getattr(record, "card", None)).log(record.levelname, record.getMessage())
+        logging.basicConfig(handlers=[Intercepting()], level=0)
+        logger.remove()
+        def mask(event):
+            event["message"] = event["message"].replace("sesame", "***")
+            return True
+        def add(sink=sys.stdout, **options):
+            logger.add(sink, level="INFO", **options)
+        other = logging.getLogger("other")
+        other.propagate = False
+        other.addHandler(logging.StreamHandler())
+        class Stream:
+            def write(self, text):
+                other.warning(text.strip())
+"""
+BOTH = ['order "1"', "token sesame"]
+# Each set-up, the messages that arrive, and the number of warnings.
+INTERCEPTED = [
+    ("add()", BOTH, 0),
+    ("add(enqueue=True)", BOTH, 0),
+    ("add(serialize=True)", BOTH, 0),
+    ("add(colorize=True); logger.disable('library'); logger.configure(patcher=lambda it: it['extra'].update(id=1))", BOTH, 0),
+    ("add(filter=lambda it: 'token' not in it['message'])", BOTH[:1], 0),
+    ("add(); logger.disable('__main__')", [], 0),
+    ("add(); logger.configure(patcher=mask)", BOTH[:1], 1),
+    ("add(); logger = logger.patch(mask); audit = logdrive.Client(url)", BOTH[:1], 1),
+    ("add(filter=mask)", BOTH[:1], 1),
+    ("add(format='{message:.9}')", BOTH[:1], 1),
+    ("add(format=lambda it: '{level}')", [], 1),
+    ("add(); add(Sink(url), format='{message}')", BOTH, 0),
+    ("add(); add(Stream(), format='{message}')", BOTH, 0),
+    ("add(); logger.add(Sink(url), level='ERROR')", [], 1),
+    ("add(Sink('memory://'))", [], 1),
+    ("add(format='{level}'); logging.root.addHandler(logging.StreamHandler()); logging.root.handlers[1].setLevel('INFO')", BOTH, 0),
+]
+
+
+@pytest.mark.parametrize(("set_up", "messages", "warning_count"), INTERCEPTED)
+def test_a_record_that_is_passed_to_loguru_is_sent_if_loguru_shows_it_unmasked(programs, receiver, set_up, messages, warning_count):
+    source = f"""{INTERCEPTING}
+        {set_up}
+        logging.debug("hidden")
+        logging.info('order "%d"', 1)
+        logging.info("token sesame")
+    """
+    ended = run(programs, source, PYTHON_LOGDRIVE_URL=receiver.url())
+    assert (receiver.messages(), len(warnings_of(ended))) == (messages, warning_count)
+
+
+@pytest.mark.parametrize(
+    ("patcher", "is_whole"),
+    [("None", True), ("lambda it: it.update(exception=None)", False), ("lambda it: it['extra'].update(card='****')", False)],
+)
+def test_only_the_message_is_sent_if_loguru_changes_the_exception_or_an_extra(programs, receiver, patcher, is_whole):
+    source = f"""{INTERCEPTING}
+        add()
+        logger.configure(patcher={patcher})
+        logging.error("failed", exc_info=KeyError("sesame"), extra=dict(card="card 4111"))
+    """
+    ended = run(programs, source, PYTHON_LOGDRIVE_URL=receiver.url())
+    [line] = receiver.lines()
+    assert (receiver.messages(), "sesame" in line, "card 4111" in line, warnings_of(ended)) == (["failed"], is_whole, is_whole, [])
+
+
+def test_a_call_of_loguru_causes_the_line_after_a_record_that_was_passed_to_it(programs, receiver):
+    source = f"""{INTERCEPTING}
+        add()
+        logging.info("order")
+        logger.info("own")
+    """
+    ended = run(programs, source, PYTHON_LOGDRIVE_URL=receiver.url())
+    assert (receiver.messages(), len(warnings_of(ended))) == (["order"], 1)
+
+
+def test_nothing_that_is_passed_to_an_unknown_version_of_loguru_is_sent(programs, receiver):
+    source = """
+        import logging, sys, logdrive, loguru._handler
+        loguru._handler.Message = type("Message", (str,), {})
+        class Intercepting(logging.Handler):
+            def emit(self, record):
+                loguru.logger.log(record.levelname, record.getMessage())
+        logging.root.addHandler(Intercepting())
+        logdrive.follow(sys.argv[1])
+        audit = logdrive.Client(sys.argv[1])
+        logging.warning("order")
+    """
+    ended = run(programs, source, receiver.url())
+    assert (receiver.messages(), len(warnings_of(ended))) == ([], 1)
 
 
 def test_a_record_that_loguru_passes_to_logging_arrives_as_logging_shows_it(programs, receiver):

@@ -74,8 +74,9 @@ def follow(url: str | None = None, *, required: bool = True, **options: Any) -> 
 
     A record is left to a `Handler` that sends it to the same address, spelled alike. The handlers of
     Sentry, OpenTelemetry, pytest and Django's error mail count only on a logger that reaches no other.
-    A handler that passes records to or from loguru does not count. If loguru or structlog logs past both
-    `logging` and logdrive, one line on standard error says so.
+    A handler that passes a record to loguru counts only if loguru writes the message unchanged, and no sink
+    leads to `logging` or logdrive. One that passes records from loguru does not count. If loguru or structlog
+    logs past both `logging` and logdrive, one line on standard error says so.
 
     Uncaught exceptions are sent as FATAL, unless the program's own hook logs a record. Such a hook may
     mask the message, so only the type and frames are sent, unless it calls the hook that `follow` has set.
@@ -310,8 +311,8 @@ def _cover_workers(module: Any) -> None:
 def _notice_loguru(module: Any) -> None:
     # A handler that has counted as a writer may pass its records on from now on.
     _observing.withdraw_shortcut()
-    _passing.watch(module.Logger)
-    _libraries.watch_loguru(module, _warn, _observing.withdraw_shortcut)
+    _passing.watch(module.Logger, _observing.withdraw_shortcut)
+    _libraries.watch_loguru(module, _warn, _observing.withdraw_shortcut, _passing.is_under_way)
 
 
 def _arguments_for_worker() -> tuple[str, dict[str, Any], bool] | None:

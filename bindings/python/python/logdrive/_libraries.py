@@ -15,7 +15,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from typing import Any
 
-_LOGURU_WARNING = "the records of loguru are not sent; add logdrive.loguru.Sink(url) as a sink"
+_LOGURU_WARNING = "records of loguru are not sent; add logdrive.loguru.Sink(url) as a sink, with a level that admits them"
 _STRUCTLOG_WARNING = (
     "the records of structlog are not sent; configure it with logger_factory=structlog.stdlib.LoggerFactory(), "
     "or with logdrive.structlog.LoggerFactory(url)"
@@ -51,10 +51,17 @@ def note_record() -> None:
         listening[threading.get_ident()] = True
 
 
-def watch_loguru(module: Any, warn: Callable[[str], None], observe_all: Callable[[], None]) -> None:
+def warn_of_loguru(warn: Callable[[str], None]) -> None:
+    """Calls `warn`, unless the process has had this warning."""
+    if _settle(_patches.LOGURU_EMIT, _LOGURU_WARNING):
+        warn(_LOGURU_WARNING)
+
+
+def watch_loguru(module: Any, warn: Callable[[str], None], observe_all: Callable[[], None], is_from_logging: Callable[[], bool]) -> None:
     """Calls `warn` once, when no sink takes a record of loguru to `logging` or logdrive. `module` is `loguru._logger`.
 
     After `observe_all`, each record must reach `note_record` for as long as `listening` has an entry.
+    A call for which `is_from_logging` holds does not count, because the follower may send that record itself.
     """
     original = module.Handler.emit
     # The handlers for which that was last ruled out.
@@ -63,7 +70,7 @@ def watch_loguru(module: Any, warn: Callable[[str], None], observe_all: Callable
     def is_in_doubt(handlers: list[Any]) -> bool:
         # A test may have put mocks among the sinks.
         with contextlib.suppress(Exception):
-            if handlers != checked and not any(map(_is_followed, _loguru_levels.sinks())):
+            if handlers != checked and not any(map(is_followed, _loguru_levels.sinks())):
                 return True
 
         checked[:] = handlers
@@ -72,7 +79,7 @@ def watch_loguru(module: Any, warn: Callable[[str], None], observe_all: Callable
     @functools.wraps(original)
     def emit(handler: Any, *arguments: Any, **keywords: Any) -> Any:
         handlers = _loguru_levels.handlers()
-        if not is_in_doubt(handlers):
+        if is_from_logging() or not is_in_doubt(handlers):
             return original(handler, *arguments, **keywords)
 
         probe = _Probe(observe_all)
@@ -81,8 +88,8 @@ def watch_loguru(module: Any, warn: Callable[[str], None], observe_all: Callable
 
         if probe.has_arrived:
             checked[:] = handlers
-        elif handler in handlers[-1:] and _settle(_patches.LOGURU_EMIT, _LOGURU_WARNING):
-            warn(_LOGURU_WARNING)
+        elif handler in handlers[-1:]:
+            warn_of_loguru(warn)
         return result
 
     _patches.LOGURU_EMIT.install(module.Handler, "emit", emit)
@@ -131,7 +138,7 @@ def _has_own_client() -> bool:
     return any(not it._is_shared and not it.closed for it in _exit.clients())
 
 
-def _is_followed(sink: Any) -> bool:
+def is_followed(sink: Any) -> bool:
     """Returns whether one of loguru's wrappers of a sink visibly leads to `logging` or to logdrive.
 
     A probe misses a sink with a higher level or with `enqueue=True`.

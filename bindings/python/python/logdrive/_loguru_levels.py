@@ -39,12 +39,12 @@ def apply(wanted: Wanted) -> str | None:
 
 def is_fed(source: Any, level: int) -> bool:
     """Returns whether the application has given loguru this handler of `logging` for this level."""
-    return any(_target_of(handler) is source and _own_level(handler) <= level for handler in _our_handlers())
+    return any(target_of(handler) is source and _own_level(handler) <= level for handler in _our_handlers())
 
 
 def feeds(sources: list[Any]) -> bool:
     """Returns whether loguru writes to one of these handlers of `logging`."""
-    return any(_target_of(handler) in sources for handler in _our_handlers())
+    return any(target_of(handler) in sources for handler in _our_handlers())
 
 
 def _core() -> Any:
@@ -62,10 +62,10 @@ def sinks() -> list[Any]:
 
 
 def _our_handlers() -> list[Any]:
-    return [handler for handler in handlers() if isinstance(_target_of(handler), _native.RecordHandler)]
+    return [handler for handler in handlers() if isinstance(target_of(handler), _native.RecordHandler)]
 
 
-def _target_of(handler: Any) -> Any:
+def target_of(handler: Any) -> Any:
     """Returns the handler of `logging` that is the sink, or that a `logdrive.loguru.Sink` has."""
     sink = getattr(handler, "_sink", None)
     return getattr(getattr(sink, "_stream", sink), "_handler", None) if hasattr(handler, "_levelno") else None
@@ -77,7 +77,7 @@ def _own_level(handler: Any) -> int:
 
 
 def _lower(handler: Any, wanted: Wanted) -> str | None:
-    recorder = wanted.recorder if _target_of(handler)._is_automatic else OFF
+    recorder = wanted.recorder if target_of(handler)._is_automatic else OFF
     lowest = max(recorder if wanted.lowest == OFF else wanted.of_modules, DEBUG)
     sink: Any = getattr(handler._sink, "_stream", None)
     if sink is None:

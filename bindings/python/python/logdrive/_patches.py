@@ -24,6 +24,7 @@ stays unless its end is listed:
   temporary level.
 * STRUCTLOG_WRITE: the methods of structlog's own file loggers, from `follow` until their first line.
 * LOGURU_LOG: `_log` of loguru's logger, for `follow`.
+* LOGURU_LINE: `__setattr__` of the class of loguru's lines, for `follow`.
 * LOGURU_EMIT: `emit` of loguru's handlers, from `follow` until it has warned of them.
 
 The callbacks of `atexit` and `os.register_at_fork` replace nothing, and are not listed.
@@ -127,4 +128,5 @@ UWSGI = Patch()
 STRUCTLOG = Patch()
 STRUCTLOG_WRITE = Patch()
 LOGURU_LOG = Patch()
+LOGURU_LINE = Patch()
 LOGURU_EMIT = Patch()
