@@ -1,6 +1,10 @@
 """`logdrive.follow` covers the workers of multiprocessing, whatever starts them."""
 
+import select
+import subprocess
+
 import pytest
+from conftest import PATIENCE_SECONDS
 from test_follow import run
 
 METHODS = pytest.mark.parametrize("method", ["fork", "spawn", "forkserver"])
@@ -242,3 +246,48 @@ def test_in_an_outage_a_worker_leaves_its_records_to_its_parent_or_prints_a_line
     """
     ended = run(programs, source, method, down, PYTHONWARNINGS="error::RuntimeWarning")
     assert (ended.returncode, "Traceback" in ended.stderr, "logdrive: " in ended.stderr) == (0, False, not has_parent_logged), ended.stderr
+
+
+@pytest.mark.parametrize("method", ["spawn", "forkserver"])
+@pytest.mark.parametrize("ending", ["pass", "raise KeyError('sku')"])
+def test_a_worker_does_not_wait_for_an_outage_and_its_silent_parent_delivers(programs, receiver, method, ending):
+    source = f"""
+        import logging, multiprocessing, sys, logdrive
+        def work():
+            logging.warning("order")
+            {ending}
+        if __name__ == "__main__":
+            logdrive.follow(sys.argv[2])
+            child = multiprocessing.get_context(sys.argv[1]).Process(target=work)
+            child.start()
+            child.join()
+            print("joined", flush=True)
+            sys.stdin.read()
+    """
+    receiver.kill()
+    # A worker that waits for this deadline outlasts the test's patience.
+    url = receiver.url(name="shop", **{"close.deadline": f"{2 * PATIENCE_SECONDS:.0f}s"})
+    with programs.start(source, method, url, stdin=subprocess.PIPE) as parent:
+        has_joined = select.select([parent.stdout], [], [], PATIENCE_SECONDS)[0]
+        receiver.start()
+
+    assert has_joined
+    assert receiver.messages() == ["order"] + ["uncaught exception"] * (ending != "pass")
+
+
+def test_a_record_after_a_worker_has_given_up_is_delivered(programs, receiver):
+    source = """
+        import logging, multiprocessing, sys, logdrive
+        def work():
+            logging.warning("order")
+            multiprocessing.util.Finalize(None, logging.warning, ["late"], exitpriority=-200)
+        if __name__ == "__main__":
+            logdrive.follow(sys.argv[1])
+            child = multiprocessing.get_context("spawn").Process(target=work)
+            child.start()
+            child.join()
+    """
+    receiver.kill()
+    run(programs, source, receiver.url(name="shop", **{"close.deadline": None}))
+    receiver.start()
+    assert sorted(receiver.drained(name="shop")) == ["late", "order"]

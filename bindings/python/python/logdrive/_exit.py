@@ -33,6 +33,8 @@ _DAEMON_THREADS_SECONDS = 0.02
 # A `WeakSet` cannot be listed while another thread adds to it.
 _clients: set[weakref.ref[Client]] = set()
 _finalized_pid = 0
+# What runs before each flush at the exit.
+before_flush: list[Callable[[], None]] = []
 
 
 def watch(client: Client) -> None:
@@ -59,6 +61,9 @@ def _flush_all() -> None:
     # A child of multiprocessing calls no exception hook.
     _uncaught.dump_if_failure(sys.exc_info()[1])
     _unsent.check_at_exit()
+    for callback in before_flush:
+        callback()
+
     _native._flush_at_exit()
     for client in clients():
         client._deliver_warnings()

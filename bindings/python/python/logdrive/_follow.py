@@ -37,6 +37,8 @@ if TYPE_CHECKING:
 # `logdrive.pth` and `_logdrive_start` name it too. It does not start with `LOGDRIVE_`, because programs
 # in other languages share the environment, and take such a variable for a mistyped option.
 _VARIABLE = "PYTHON_LOGDRIVE_URL"
+# How much longer a worker waits for a silent server if `close.deadline` is set, which suggests a slow one.
+_SLOW_SERVER_SECONDS = 2.0
 
 _has_process_hooks = False
 # The follower that the variable has started.
@@ -315,17 +317,19 @@ def _notice_loguru(module: Any) -> None:
     _libraries.watch_loguru(module, _warn, _observing.withdraw_shortcut, _passing.is_under_way)
 
 
-def _arguments_for_worker() -> tuple[str, dict[str, Any], bool] | None:
+def _arguments_for_worker() -> tuple[str, dict[str, Any], bool, bool] | None:
     """A worker reads the variable itself."""
     current = _observing.follower
     if current is None or current is _of_variable:
         return None
 
-    warns = current._output is not None and current._output.target._warns
-    return current._url, current._options, warns
+    output = current._output
+    warns = output is not None and output.target._warns
+    has_logged = output is not None and bool(output.target.stats().get("accepted"))
+    return current._url, current._options, warns, has_logged
 
 
-def _start_in_worker(url: str, options: dict[str, Any]) -> None:
+def _start_in_worker(url: str, options: dict[str, Any], has_parent_logged: bool) -> None:
     """Follows as the parent does, unless the worker has called `follow` while it imported the main module."""
     current = _observing.follower
     if current is not None and current is not _of_variable:
@@ -334,6 +338,32 @@ def _start_in_worker(url: str, options: dict[str, Any]) -> None:
     _start(Follower(url, options, is_inherited=True))
     if current is not None:
         current._close_unless_stalled()
+
+    # To a parent that has logged, the core leaves the records itself, without a warning.
+    if not has_parent_logged:
+        _exit.before_flush.append(_leave_to_parent_if_stalled)
+
+
+def _leave_to_parent_if_stalled() -> None:
+    """Keeps a worker that has not asked to follow from waiting for an outage at its exit.
+
+    Its records stay in the spool, and its parent has a client that delivers them. The close warns,
+    because that may happen only at the parent's exit.
+    """
+    current = _observing.follower
+    if current is None or not current._is_inherited or current._output is None:
+        return
+
+    client = current.client
+    if client._flush_unless_stalled():
+        return
+
+    # A later record, such as that of a finalizer, opens another client.
+    current._output = None
+    _observing.withdraw_shortcut()
+
+    may_be_slow = current._is_set("close.deadline") and not any(it["problems"] for it in client.health())
+    client.close(_SLOW_SERVER_SECONDS if may_be_slow else 0)
 
 
 def _open_for_pool() -> None:

@@ -18,8 +18,9 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from typing import Any
 
-    # A URL, its options, and whether warnings are on.
-    _Arguments = tuple[str, dict[str, Any], bool]
+    # A URL, its options, whether warnings are on, and whether the parent has logged.
+    _Arguments = tuple[str, dict[str, Any], bool, bool]
+    _Start = Callable[[str, dict[str, Any], bool], None]
 
 # What a worker runs when it unpickles the entry. It may have another interpreter or `sys.path`, without logdrive.
 _ARRIVAL = """
@@ -36,17 +37,18 @@ except Exception as error:
 class _Entry:
     """Calls `start` in the worker that unpickles it, with what `current` has returned in the parent."""
 
-    def __init__(self, current: Callable[[], _Arguments | None], start: Callable[[str, dict[str, Any]], None]) -> None:
+    def __init__(self, current: Callable[[], _Arguments | None], start: _Start) -> None:
         self.current = current
         self.start = start
 
     def __reduce__(self) -> tuple[Any, ...]:
         import pickle
 
-        url, options, warns = self.current() or (None, {}, False)
+        url, options, warns, has_logged = self.current() or (None, {}, False, False)
         # The parent has emptied the file for `mode="w"`.
         inherited = {name: value for name, value in options.items() if name != "mode"}
-        call = _Call(_arrive, self.current, self.start, url, _converted(lambda it: pickle.dumps(_plain(it)), inherited))
+        pickled_options = _converted(lambda it: pickle.dumps(_plain(it)), inherited)
+        call = _Call(_arrive, self.current, self.start, url, pickled_options, has_logged)
 
         # Only built-in names, because a pickle cannot catch an error.
         return eval, ("exec(source) or entry", {"source": _ARRIVAL, "pickled": pickle.dumps(call), "warns": warns})
@@ -62,7 +64,7 @@ class _Call:
         return self.reduced
 
 
-def pass_on(module: Any, current: Callable[[], _Arguments | None], start: Callable[[str, dict[str, Any]], None]) -> None:
+def pass_on(module: Any, current: Callable[[], _Arguments | None], start: _Start) -> None:
     """Has the workers that start from now on call `start`. `module` is `multiprocessing.process`."""
     entry = _Entry(current, start)
     # `_dangling` has the `Process` objects that have made their copy already.
@@ -71,12 +73,12 @@ def pass_on(module: Any, current: Callable[[], _Arguments | None], start: Callab
 
 
 def _arrive(
-    current: Callable[[], _Arguments | None], start: Callable[[str, dict[str, Any]], None], url: str | None, options: dict[str, bytes]
+    current: Callable[[], _Arguments | None], start: _Start, url: str | None, options: dict[str, bytes], has_parent_logged: bool
 ) -> _Entry:
     import pickle
 
     if url is not None:
-        start(url, _converted(pickle.loads, options))
+        start(url, _converted(pickle.loads, options), has_parent_logged)
     return _Entry(current, start)
 
 
