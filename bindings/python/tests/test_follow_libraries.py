@@ -253,3 +253,14 @@ def test_a_watched_module_keeps_its_own_loader(programs, down):
             print(type(module.__loader__).__name__, type(module.__spec__.loader).__name__)
     """
     assert run(programs, source, PYTHON_LOGDRIVE_URL=down).stdout.split() == ["SourceFileLoader"] * 6
+
+
+def test_a_test_can_replace_the_method_of_loguru_that_is_watched(programs, down):
+    source = """
+        from unittest import mock
+        from loguru import logger
+        with mock.patch("loguru._logger.Logger._log", autospec=True) as method:
+            logger.info("order")
+        print(method.call_count)
+    """
+    assert run(programs, source, PYTHON_LOGDRIVE_URL=down).stdout == "1\n"

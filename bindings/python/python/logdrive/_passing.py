@@ -161,6 +161,10 @@ class _Lookup:
                 passage.note_call(sys._getframe(1))
         return self._function.__get__(logger, kind)
 
+    def __call__(self, *arguments: Any, **keywords: Any) -> Any:
+        """`unittest.mock` takes this object from the class, and imitates only a callable one as a method."""
+        return self._function(*arguments, **keywords)
+
 
 def _arguments_of(frame: FrameType) -> list[object]:
     values = list(frame.f_locals.values())
