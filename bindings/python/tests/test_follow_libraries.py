@@ -105,13 +105,19 @@ def test_a_record_that_is_passed_to_loguru_is_sent_if_loguru_shows_it_unmasked(p
 
 
 @pytest.mark.parametrize(
-    ("patcher", "is_whole"),
-    [("None", True), ("lambda it: it.update(exception=None)", False), ("lambda it: it['extra'].update(card='****')", False)],
+    ("set_up", "is_whole"),
+    [
+        ("add()", True),
+        ("add(serialize=True)", True),
+        ("add(); logger.configure(patcher=lambda it: it.update(exception=None))", False),
+        ("add(); logger.configure(patcher=lambda it: it['extra'].update(card='****'))", False),
+        # loguru appends the exception only to a format that is no function.
+        ("add(format=lambda it: '{message}')", False),
+    ],
 )
-def test_only_the_message_is_sent_if_loguru_changes_the_exception_or_an_extra(programs, receiver, patcher, is_whole):
+def test_only_the_message_is_sent_if_loguru_changes_the_exception_or_an_extra(programs, receiver, set_up, is_whole):
     source = f"""{INTERCEPTING}
-        add()
-        logger.configure(patcher={patcher})
+        {set_up}
         logging.error("failed", exc_info=KeyError("sesame"), extra=dict(card="card 4111"))
     """
     ended = run(programs, source, PYTHON_LOGDRIVE_URL=receiver.url())

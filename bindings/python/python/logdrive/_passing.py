@@ -87,11 +87,14 @@ class Passage:
         return any(message in it for it in texts)
 
     def has_kept_details(self) -> bool:
-        """Returns whether loguru has got the record's exception, and has changed neither that nor an extra."""
-        _, _, event = self._lines[-1]
+        """Returns whether loguru has written the record's exception, and has changed neither that nor an extra."""
+        handler, text, event = self._lines[-1]
         error = (self._record.exc_info or (None, None))[1]
-        if error is not None and error is not getattr(event["exception"], "value", None):
-            return False
+        if error is not None:
+            is_same = error is getattr(event["exception"], "value", None)
+            is_written = handler._serialize or str(error) in text
+            if not (is_same and is_written):
+                return False
 
         fields = vars(self._record)
         return all(fields.get(name, value) is value for name, value in event["extra"].items())
