@@ -47,6 +47,8 @@ pub fn command(cluster: &Cluster, workload: &str, replacements: &[(&str, String)
     for source in items(&container["envFrom"]) {
         command.envs(secret(cluster, source["secretRef"]["name"].as_str().unwrap()));
     }
+    // A pod does not see the rings that another test's sidecar has left in shared memory.
+    command.env("LOGDRIVE_RING_DIR", cluster.dir().join("shm"));
     command.env("KUBERNETES_SERVICE_HOST", cluster.address.ip().to_string());
     command.env("KUBERNETES_SERVICE_PORT", cluster.address.port().to_string());
     command
