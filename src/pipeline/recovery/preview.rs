@@ -2,7 +2,6 @@
 
 use std::error::Error;
 use std::ops::Range;
-use std::sync::Arc;
 
 use crate::config::Config;
 use crate::pipeline::encode::{Encoder, RAW_BATCH_BYTES_MAX, Ticket};
@@ -33,7 +32,7 @@ pub(crate) fn for_each_batch(
     let info = &arena.destination_infos()[destination];
     let own = Config::from_url(URL)?.settings()?;
     let settings = orphan::settings_of_writer(slot.notes.settings.as_deref(), info, &own);
-    let mut encoder = Encoder::new(Arc::new(settings), prepare::topic_metadata(&own), None)?
+    let mut encoder = Encoder::new(settings, prepare::topic_metadata(&own), None)?
         .for_orphan(arena.sites().snapshot(), &info.origin);
     let topics = orphan::topics(&arena, destination);
 

@@ -104,8 +104,8 @@ pub(crate) struct OpenOrphan {
     /// files were deleted.
     spool: Option<(spool::Writer, spool::Reader)>,
     /// The orphan's rings. `None` if the slot has no readable arena, or if the arena has moved to a
-    /// new slot.
-    rings: Option<OrphanRings>,
+    /// new slot. They are boxed, because an opening client moves them on the application's stack.
+    rings: Option<Box<OrphanRings>>,
     rings_moved_to: Option<InstanceId>,
     /// The unreported losses that are saved in the slot, and those that its arena shows.
     journal: Journal,
@@ -415,11 +415,13 @@ fn is_blank(path: &Path) -> io::Result<bool> {
 
 /// Returns the settings with which a slot's owner would have encoded its records, given the `line`
 /// that it has stored. What `own` redacts is redacted too.
+// Not inlined, so that its copies of the settings are not on the stack while an encoder is created.
+#[inline(never)]
 pub(super) fn settings_of_writer(
     line: Option<&str>,
     destination_info: &DestinationInfo,
     own: &Settings,
-) -> Settings {
+) -> Arc<Settings> {
     let mut settings = match line {
         Some(line) => writer_settings::apply(line, own),
         None => own.clone(),
@@ -429,7 +431,7 @@ pub(super) fn settings_of_writer(
         settings.batch.redact = Some(format!("{theirs},{ours}"));
     }
     settings.batch.add_detectors(destination_info.detectors);
-    settings
+    Arc::new(settings)
 }
 
 /// Returns the topic of each stream, for the destination with this index.
@@ -485,7 +487,7 @@ impl OrphanRings {
         positions: &mut Vec<SourcePosition>,
         options: &Options,
         clock: &Clock,
-    ) -> Result<Option<Self>, AdoptError> {
+    ) -> Result<Option<Box<Self>>, AdoptError> {
         let was_aside = slot.take_arena_back(positions)?;
         let Some((arena, destination)) = open_arena(slot, positions, &options.ring)? else {
             return Ok(None);
@@ -525,17 +527,14 @@ impl OrphanRings {
         let topic_metadata = prepare::topic_metadata(&options.settings);
         let mut refusals = Journal::default();
         let unreported = refusals::recover(&arena, destination, &mut refusals);
-        let settings = Arc::new(settings_of_writer(
-            slot.writer_settings(),
-            destination_info,
-            &options.settings,
-        ));
+        let settings =
+            settings_of_writer(slot.writer_settings(), destination_info, &options.settings);
 
         let end = end::of_rings(slot, &arena, destination);
         // The slot from which an arena has moved has an unknown end, and so needs no pause.
         let pause = end::pause_for_kill(&end, &arena, &calibration, clock).filter(|_| is_original);
 
-        Ok(Some(Self {
+        Ok(Some(Box::new(Self {
             instance: slot.instance(),
             calibration,
             topics,
@@ -558,7 +557,7 @@ impl OrphanRings {
             consumer,
             next_group: 0,
             next_record: 0,
-        }))
+        })))
     }
 
     /// Returns whether there is nothing to recover: no ring records, no refusals and no crash
