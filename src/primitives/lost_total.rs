@@ -9,7 +9,7 @@ use crate::primitives::loss::{Cause, DropReason};
 pub(crate) const HEADER_NAME: &str = "logdrive.lost";
 /// The header that follows it in a sidecar's report of lost files. Its value is the total of their
 /// unread bytes as text, from which the number of records was estimated.
-#[cfg(feature = "cli")]
+#[cfg(feature = "receiver")]
 pub(crate) const FILE_BYTES_HEADER_NAME: &str = "logdrive.lost_bytes";
 
 /// How many records an instance has lost for one cause. The total is cumulative, so a duplicate
