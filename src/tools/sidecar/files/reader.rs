@@ -251,13 +251,7 @@ impl Reader {
         let bytes = joined.as_deref().unwrap_or(window.unread());
 
         let final_at = self.final_at(known, window.stamp, now.moment);
-        let boundary = if window.is_end {
-            self.boundary_at_end(known, final_at, now.moment)
-        } else if session.turn_bytes >= bytes_max {
-            Boundary::BufferFull
-        } else {
-            Boundary::More
-        };
+        let boundary = self.boundary(known, session.turn_bytes, final_at, now.moment);
 
         let first = previous.unwrap_or(known);
         let path = &*known.saved.path;
@@ -338,13 +332,21 @@ impl Reader {
         next.cursor.offset == 0 && (next.unread_bytes() > 0 || size() > Some(0))
     }
 
-    /// Returns what the end of the file of `known` means to the parser at `now`.
-    fn boundary_at_end(
+    /// Returns what the end of the block of `known`, loaded for a turn of `turn_bytes`, means to
+    /// the parser at `now`.
+    fn boundary(
         &self,
         known: &Generation,
+        turn_bytes: usize,
         final_at: Option<Moment>,
         now: Moment,
     ) -> Boundary {
+        let [window, _] = &self.windows;
+        if !window.is_end {
+            let is_largest = turn_bytes >= self.parser.input_bytes_max();
+            return if is_largest { Boundary::BufferFull } else { Boundary::More };
+        }
+
         if final_at.is_some_and(|at| at <= now) {
             return Boundary::Final;
         }
