@@ -17,8 +17,8 @@ use crate::tools::service;
 
 const ZOOKEEPER_PORT: u16 = 2181;
 const RETRY_INTERVAL: Duration = Duration::from_secs(2);
-/// How often the node's parent is checked. Each check has a brief session, because ZooKeeper limits the
-/// connections per address.
+/// How often the node's parent is checked. Each check has a brief session, because ZooKeeper limits
+/// the connections per address.
 const CHECK_INTERVAL: Duration = Duration::from_secs(15);
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 const NOT_BUILT: &str =
