@@ -113,6 +113,8 @@ def test_a_record_that_is_passed_to_loguru_is_sent_if_loguru_shows_it_unmasked(p
         ("add(); logger.configure(patcher=lambda it: it['extra'].update(card='****'))", False),
         # loguru appends the exception only to a format that is no function.
         ("add(format=lambda it: '{message}')", False),
+        ("add(format=lambda it: '{message}{exception}')", True),
+        ("add(); add(format=lambda it: '{message}')", True),
     ],
 )
 def test_only_the_message_is_sent_if_loguru_changes_the_exception_or_an_extra(programs, receiver, set_up, is_whole):
@@ -122,7 +124,29 @@ def test_only_the_message_is_sent_if_loguru_changes_the_exception_or_an_extra(pr
     """
     ended = run(programs, source, PYTHON_LOGDRIVE_URL=receiver.url())
     [line] = receiver.lines()
-    assert (receiver.messages(), "sesame" in line, "card 4111" in line, warnings_of(ended)) == (["failed"], is_whole, is_whole, [])
+    assert (receiver.messages(), "sesame" in line, "card 4111" in line) == (["failed"], is_whole, is_whole)
+    assert len(warnings_of(ended)) == (0 if is_whole else 1)
+
+
+@pytest.mark.parametrize(
+    ("layout", "is_sent"), [("'{message}'", True), ("lambda it: '{message}{exception}'", True), ("lambda it: '{message}'", False)]
+)
+@pytest.mark.parametrize(
+    "error",
+    # No traceback has the `str` of the first, the second has none, and that of the others is in any line.
+    ["SyntaxError('bad', ('a.py', 1, 1, '1 +'))", "type('Broken', (Exception,), dict(__str__=None))()", "TimeoutError()", "ValueError('failed')"],
+)
+def test_any_exception_is_sent_if_the_format_of_loguru_has_it(programs, receiver, error, layout, is_sent):
+    source = f"""{INTERCEPTING}
+        add(format={layout}, colorize=True)
+        try:
+            raise {error} from KeyError("sesame")
+        except Exception:
+            logging.exception("failed with TimeoutError")
+    """
+    run(programs, source, PYTHON_LOGDRIVE_URL=receiver.url())
+    [line] = receiver.lines()
+    assert (receiver.messages(), "sesame" in line) == (["failed with TimeoutError"], is_sent)
 
 
 def test_a_call_of_loguru_causes_the_line_after_a_record_that_was_passed_to_it(programs, receiver):

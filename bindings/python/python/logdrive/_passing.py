@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import contextlib
 import sys
+import traceback
 from collections.abc import Callable
 from contextvars import ContextVar
 from logging import LogRecord
@@ -88,11 +89,11 @@ class Passage:
 
     def has_kept_details(self) -> bool:
         """Returns whether loguru has written the record's exception, and has changed neither that nor an extra."""
-        handler, text, event = self._lines[-1]
+        _, _, event = self._lines[-1]
         error = (self._record.exc_info or (None, None))[1]
         if error is not None:
             is_same = error is getattr(event["exception"], "value", None)
-            is_written = handler._serialize or str(error) in text
+            is_written = any(_has_exception(*line, error) for line in self._lines)
             if not (is_same and is_written):
                 return False
 
@@ -172,6 +173,18 @@ class _Lookup:
 def _arguments_of(frame: FrameType) -> list[object]:
     values = list(frame.f_locals.values())
     return values + [member for it in values if type(it) is tuple for member in it]
+
+
+def _has_exception(handler: Any, text: str, event: dict[str, Any], error: BaseException) -> bool:
+    """Returns whether a line of loguru shows the exception unmasked."""
+    # loguru itself appends the exception to a format that is no function.
+    if handler._serialize or not handler._is_formatter_dynamic:
+        return True
+
+    beside_message = text.replace(event["message"], "", 1)
+    last_line = traceback.format_exception_only(error)[-1].strip()
+    # Colours separate the type from its text.
+    return all(part in beside_message for part in last_line.split(": ", 1))
 
 
 def _leads_to(address: str, handler: Any) -> bool:
