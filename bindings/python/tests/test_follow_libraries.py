@@ -115,6 +115,10 @@ def test_a_record_that_is_passed_to_loguru_is_sent_if_loguru_shows_it_unmasked(p
         ("add(format=lambda it: '{message}')", False),
         ("add(format=lambda it: '{message}{exception}')", True),
         ("add(); add(format=lambda it: '{message}')", True),
+        # Every record of `logging` has a `name`, which is no extra.
+        ("add(); logger.configure(extra=dict(name='shop'))", True),
+        ("add(format=lambda it: '{message}'); logging.root.addHandler(logging.StreamHandler())", True),
+        ("add(format=lambda it: '{message}'); logging.root.handlers.insert(0, logging.StreamHandler())", True),
     ],
 )
 def test_only_the_message_is_sent_if_loguru_changes_the_exception_or_an_extra(programs, receiver, set_up, is_whole):
@@ -147,6 +151,26 @@ def test_any_exception_is_sent_if_the_format_of_loguru_has_it(programs, receiver
     run(programs, source, PYTHON_LOGDRIVE_URL=receiver.url())
     [line] = receiver.lines()
     assert (receiver.messages(), "sesame" in line) == (["failed with TimeoutError"], is_sent)
+
+
+@pytest.mark.parametrize("serialize", [False, True])
+@pytest.mark.parametrize("error", ["KeyError('sesame')", "KeyError() from KeyError('sesame')", "SyntaxError('bad', ('a.py', 1, 1, 'sesame +'))"])
+def test_an_exception_that_a_format_function_masks_is_not_sent(programs, receiver, error, serialize):
+    source = f"""{INTERCEPTING}
+        import traceback
+        def layout(event):
+            event["extra"]["trace"] = "".join(traceback.format_exception(*event["exception"])).replace("sesame", "***")
+            return "{{message}} {{extra[trace]}}"
+        add(format=layout, serialize={serialize})
+        try:
+            raise {error}
+        except Exception:
+            logging.exception("failed")
+    """
+    ended = run(programs, source, PYTHON_LOGDRIVE_URL=receiver.url())
+    [line] = receiver.lines()
+    assert ("sesame" in line) == ("sesame" in ended.stdout)
+    assert len(warnings_of(ended)) == (0 if "sesame" in line else 1)
 
 
 def test_a_call_of_loguru_causes_the_line_after_a_record_that_was_passed_to_it(programs, receiver):

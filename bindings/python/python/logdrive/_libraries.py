@@ -15,7 +15,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from typing import Any
 
-_LOGURU_WARNING = "records of loguru are not sent; add logdrive.loguru.Sink(url) as a sink, with a level that admits them"
+_LOGURU_WARNING = "records of loguru are not sent, or not in full; add logdrive.loguru.Sink(url) as a sink, with a level that admits them"
 _STRUCTLOG_WARNING = (
     "the records of structlog are not sent; configure it with logger_factory=structlog.stdlib.LoggerFactory(), "
     "or with logdrive.structlog.LoggerFactory(url)"

@@ -7,6 +7,7 @@ they follow its levels, `disable`, patchers, filters and formats, none of which 
 from __future__ import annotations
 
 import contextlib
+import re
 import sys
 import traceback
 from collections.abc import Callable
@@ -14,7 +15,7 @@ from contextvars import ContextVar
 from logging import LogRecord
 from types import FrameType
 
-from logdrive import _libraries, _loguru_format, _loguru_levels, _patches, _roles
+from logdrive import _formatting, _libraries, _loguru_format, _loguru_levels, _patches, _roles
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -98,7 +99,8 @@ class Passage:
                 return False
 
         fields = vars(self._record)
-        return all(fields.get(name, value) is value for name, value in event["extra"].items())
+        extras = fields.keys() - _formatting.STANDARD_FIELDS
+        return all(fields[name] is value for name, value in event["extra"].items() if name in extras)
 
 
 def is_under_way() -> bool:
@@ -176,15 +178,15 @@ def _arguments_of(frame: FrameType) -> list[object]:
 
 
 def _has_exception(handler: Any, text: str, event: dict[str, Any], error: BaseException) -> bool:
-    """Returns whether a line of loguru shows the exception unmasked."""
+    """Returns whether a line of loguru shows the exception and its causes unmasked."""
     # loguru itself appends the exception to a format that is no function.
-    if handler._serialize or not handler._is_formatter_dynamic:
+    if not handler._is_formatter_dynamic:
         return True
 
     beside_message = text.replace(event["message"], "", 1)
-    last_line = traceback.format_exception_only(error)[-1].strip()
-    # Colours separate the type from its text.
-    return all(part in beside_message for part in last_line.split(": ", 1))
+    without_frames = "".join(traceback.format_exception(error, limit=0))
+    # Colours, indentation and JSON's escapes come between the words.
+    return all(word in beside_message for word in re.findall(r"\w+", without_frames))
 
 
 def _leads_to(address: str, handler: Any) -> bool:
