@@ -129,8 +129,10 @@ fn run(injected: &Failure, (sync, store): (&str, &str), start: Start, trace: boo
     let found = Delivered::read(&dirs, "calls");
     let reported_lost = found.reported_lost();
     let mut verdict = found.check(&accepted, reported_lost);
-    if start == Start::Adopter && injected.is_permanent {
-        // A process reports unreadable records as lost, but the next one may still deliver them.
+    // An adopter reports unreadable records as lost, but the next process may still deliver them.
+    // With the file store, a process cannot read its own backlog either. That holds back its
+    // `ResolvedWatermark`, so the next process reports the records that were delivered from memory.
+    if injected.is_permanent && (start == Start::Adopter || store == "file") {
         verdict.reported_lost = verdict.reported_lost.min(verdict.missing);
     }
     let failed = std::fs::read_to_string(&note).unwrap_or_default();
