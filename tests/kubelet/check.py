@@ -113,7 +113,10 @@ class Check:
             wait_until(f"the end of {service.name} is known", service.last_end)
             assert service.last_end() == "OOMKilled", service.last_end()
         wait_until("the kill is reported", self.count_kills)
+
+        # The node's clock can be a second behind, and the run must not end before this period begins.
         since_restart = now()
+        services[0].await_more_lines()
         delete(services)
 
         self.judge("oom-library", "complete")
