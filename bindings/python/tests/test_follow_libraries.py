@@ -173,6 +173,19 @@ def test_an_exception_that_a_format_function_masks_is_not_sent(programs, receive
     assert len(warnings_of(ended)) == (0 if "sesame" in line else 1)
 
 
+def test_a_masked_password_is_not_sent_although_the_line_has_that_word_as_the_user(programs, receiver):
+    source = f"""{INTERCEPTING}
+        def layout(event):
+            event["extra"]["error"] = repr(event["exception"].value).replace(":guest@", ":***@")
+            return "{{message}} {{extra[error]}}"
+        add(format=layout)
+        logging.error("failed", exc_info=OSError("amqp://guest:guest@broker"))
+    """
+    ended = run(programs, source, PYTHON_LOGDRIVE_URL=receiver.url())
+    [line] = receiver.lines()
+    assert (receiver.messages(), "guest:guest" in line, len(warnings_of(ended))) == (["failed"], False, 1)
+
+
 def test_a_call_of_loguru_causes_the_line_after_a_record_that_was_passed_to_it(programs, receiver):
     source = f"""{INTERCEPTING}
         add()

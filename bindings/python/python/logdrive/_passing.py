@@ -186,7 +186,17 @@ def _has_exception(handler: Any, text: str, event: dict[str, Any], error: BaseEx
     beside_message = text.replace(event["message"], "", 1)
     without_frames = "".join(traceback.format_exception(error, limit=0))
     # Colours, indentation and JSON's escapes come between the words.
-    return all(word in beside_message for word in re.findall(r"\w+", without_frames))
+    return _has_in_order(beside_message, re.findall(r"\w+", without_frames))
+
+
+def _has_in_order(text: str, words: list[str]) -> bool:
+    position = 0
+    for word in words:
+        start = text.find(word, position)
+        if start < 0:
+            return False
+        position = start + len(word)
+    return True
 
 
 def _leads_to(address: str, handler: Any) -> bool:
