@@ -43,7 +43,6 @@ fn records_wait_for_a_late_secret_unless_the_open_returns_the_error() {
         format!("name=d&http.headers=api-key:${{file:{file}}}"),
     ]
     .map(|options| {
-        // tiny_http can leave a connection unserved if more than four arrive at once.
         let server = Endpoint::start(|_| (200, String::new()));
         let options = format!("sasl.insecure_cleartext=true&{options}");
         let url = env.url_with_scheme("http", &[server.address], &options);
