@@ -29,8 +29,7 @@ fn equal_records_beside_a_rejected_one_are_one_document_each() {
     let env = TestEnv::new();
     let stored = Arc::new(Mutex::new(BTreeMap::new()));
     let store = start_store(stored.clone());
-    // With several connections, a request to this endpoint sometimes gets no response.
-    let options = "http.id_field=id&codec=none&passthrough=true&linger=1s&lanes=1&lanes.max=1";
+    let options = "http.id_field=id&codec=none&passthrough=true&linger=1s";
     let client = Client::open(&env.url_with_scheme("http", &[store.address], options)).unwrap();
 
     // More than 64, because the last digit of an ID then carries.
