@@ -23,7 +23,6 @@ mod partition;
 pub(crate) mod receivers;
 mod remote;
 mod topic;
-pub(crate) mod verdict;
 pub(crate) mod wire;
 
 use std::cmp::Reverse;
