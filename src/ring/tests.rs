@@ -131,7 +131,7 @@ fn a_new_arena_has_its_own_magic_and_older_ones_open_without_a_descriptor_table(
     let map = |bytes| Mapping::create(&path, bytes);
     let arena = Arena::create(InstanceId([7; 16]), &options, map).unwrap();
     let mut bytes = std::fs::read(&path).unwrap();
-    assert!(bytes.starts_with(b"LDRING06"));
+    assert!(bytes.starts_with(b"LDRING08"));
     bytes.truncate(arena.description().sites_at());
     drop(arena);
     for (version, table_bytes) in [(b'1', Some(0)), (b'2', Some(0)), (b'3', None), (b'4', None)] {
@@ -727,7 +727,7 @@ fn each_destination_of_a_shared_arena_gets_its_records_once() {
         assert_eq!(found[index], expected[index]);
     }
     let (bytes, at) = (std::fs::read(&path).unwrap(), arena.description().section_at(2));
-    assert!(bytes.starts_with(b"LDRING07"));
+    assert!(bytes.starts_with(b"LDRING08"));
     assert_eq!(bytes[at..at + 17], [[2; 16].as_slice(), &[5]].concat());
     for (offset, text) in [(1024, "name-2\0"), (1280, "topic-2\0"), (2048, "ERROR\0")] {
         assert!(bytes[at + offset..].starts_with(text.as_bytes()), "{text}");

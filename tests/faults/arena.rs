@@ -31,7 +31,7 @@ impl ArenaFile {
         slots_below(root)
             .into_iter()
             .filter_map(|slot| fs::read(slot.join("arena")).ok())
-            .filter(|bytes| bytes.starts_with(b"LDRING06"))
+            .filter(|bytes| bytes.starts_with(b"LDRING08"))
             .map(|bytes| Self { bytes })
             .collect()
     }

@@ -131,7 +131,7 @@ impl DestinationInfo {
             None => None,
         };
         let magic = memory.word(layout::MAGIC_AT).load_own();
-        let has_flags = [layout::FLAGGED_MAGIC, layout::DETECTING_MAGIC].contains(&magic);
+        let has_flags = !layout::UNFLAGGED_MAGICS.contains(&magic);
         Some(Self {
             written_flag: if has_flags { StreamId::written_to(index) } else { 0 },
             instance: InstanceId(*bytes(layout::SECTION_INSTANCE_AT, 16).first_chunk()?),
@@ -142,17 +142,6 @@ impl DestinationInfo {
             detectors,
             origin,
         })
-    }
-}
-
-/// Returns the oldest format that can describe these destinations.
-pub(super) fn magic_for(infos: &[DestinationInfo]) -> u64 {
-    if infos.iter().any(|info| info.detectors != Detectors::NONE) {
-        layout::DETECTING_MAGIC
-    } else if infos.iter().any(|info| info.written_flag != 0) {
-        layout::FLAGGED_MAGIC
-    } else {
-        layout::MAGIC
     }
 }
 
