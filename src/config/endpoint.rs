@@ -5,6 +5,10 @@
 //!
 //! The forms of URL are listed in `docs/stores.md` and `docs/sdk-reference.md`.
 
+use percent_encoding::percent_encode_byte;
+
+use crate::config::percent::starts_with_byte;
+
 use crate::config::percent::decode;
 use crate::outputs::api::{OTLP_PATH, Paths};
 use crate::primitives::names::is_topic;
@@ -71,12 +75,10 @@ fn is_path_byte(byte: u8) -> bool {
 
 /// Percent-encodes what a query may not contain. Existing escapes are kept.
 pub(super) fn escape_query(query: &str) -> String {
-    let bytes = query.as_bytes();
-    let is_hex = |digits: &[u8]| digits.iter().all(u8::is_ascii_hexdigit);
-    let escape = |(at, &byte): (usize, &u8)| match byte {
-        b'%' if !bytes.get(at + 1..at + 3).is_some_and(is_hex) => "%25".to_owned(),
-        _ if is_path_byte(byte) || byte == b'?' => char::from(byte).to_string(),
-        _ => format!("%{byte:02X}"),
+    let escape = |(at, byte)| match byte {
+        b'%' if !starts_with_byte(&query[at + 1..]) => "%25",
+        _ if is_path_byte(byte) || byte == b'?' => &query[at..=at],
+        _ => percent_encode_byte(byte),
     };
-    bytes.iter().enumerate().map(escape).collect()
+    query.bytes().enumerate().map(escape).collect()
 }

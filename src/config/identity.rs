@@ -3,6 +3,8 @@
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 
+use percent_encoding::{AsciiSet, CONTROLS, percent_encode};
+
 use crate::config::choices::Discovery;
 use crate::config::destination::{Adopter, Destination, TLS_SUFFIX, routed};
 use crate::config::option::Given;
@@ -94,11 +96,8 @@ fn place((host, port): &(String, u16)) -> String {
 /// Returns `file=` and the absolute `path`, which is how a stored destination names a file. Commas,
 /// `%` and all bytes that are not visible ASCII characters are percent-encoded.
 fn file_place(path: &Path) -> String {
+    const ESCAPED: &AsciiSet = &CONTROLS.add(b' ').add(b',').add(b'%');
+
     let path = std::path::absolute(path).unwrap_or_else(|_| path.to_owned());
-    let spelled = path.as_os_str().as_bytes().iter().map(|byte| match byte {
-        b',' | b'%' => format!("%{byte:02X}"),
-        plain if plain.is_ascii_graphic() => char::from(*plain).to_string(),
-        other => format!("%{other:02X}"),
-    });
-    format!("file={}", spelled.collect::<String>())
+    format!("file={}", percent_encode(path.as_os_str().as_bytes(), ESCAPED))
 }

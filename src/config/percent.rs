@@ -1,35 +1,26 @@
 //! Percent-decoding of the parts of a URL.
 
+use percent_encoding::percent_decode_str;
+
 use crate::config::error::ConfigError;
 use crate::config::quoting;
 
 /// Decodes `%XX` escapes. All other characters, including `+`, are unchanged.
 pub(super) fn decode(text: &str) -> Result<String, ConfigError> {
-    let mut bytes = Vec::with_capacity(text.len());
-    let mut rest = text.as_bytes();
-    while let Some((first, after)) = rest.split_first() {
-        if *first != b'%' {
-            bytes.push(*first);
-            rest = after;
-            continue;
-        }
-
-        let (Some(high), Some(low)) = (hex(after.first()), hex(after.get(1))) else {
-            return Err(ConfigError::Url(format!(
-                "`{}` has a % without two hexadecimal digits",
-                quoting::value(text)
-            )));
-        };
-        bytes.push(high << 4 | low);
-        rest = &after[2..];
+    let invalid = |fault| ConfigError::Url(format!("`{}` {fault}", quoting::value(text)));
+    if !text.split('%').skip(1).all(starts_with_byte) {
+        return Err(invalid("has a % without two hexadecimal digits"));
     }
 
-    match String::from_utf8(bytes) {
-        Ok(text) => Ok(text),
-        Err(_) => {
-            Err(ConfigError::Url(format!("`{}` is not UTF-8 when decoded", quoting::value(text))))
-        }
+    match percent_decode_str(text).decode_utf8() {
+        Ok(decoded) => Ok(decoded.into_owned()),
+        Err(_) => Err(invalid("is not UTF-8 when decoded")),
     }
+}
+
+/// Returns whether `text` starts with two hexadecimal digits.
+pub(super) fn starts_with_byte(text: &str) -> bool {
+    text.as_bytes().first_chunk::<2>().is_some_and(|it| it.iter().all(u8::is_ascii_hexdigit))
 }
 
 /// Escapes the `%` signs inside each `{time:FORMAT}` of a layout, which are those of `strftime`.
@@ -61,7 +52,7 @@ pub(super) fn escape_fields(text: &str) -> String {
         let mut escaped = String::new();
         for (at, character) in piece.char_indices() {
             escaped.push(character);
-            if character == '%' && !matches!(hex(piece.as_bytes().get(at + 1)), Some(2..=7)) {
+            if character == '%' && !matches!(piece.as_bytes().get(at + 1), Some(b'2'..=b'7')) {
                 escaped.push_str("25");
             }
         }
@@ -69,9 +60,4 @@ pub(super) fn escape_fields(text: &str) -> String {
     };
 
     Vec::from_iter(text.split("%%").map(escape)).join("%25%25")
-}
-
-fn hex(byte: Option<&u8>) -> Option<u8> {
-    let digit = char::from(*byte?).to_digit(16)?;
-    u8::try_from(digit).ok()
 }

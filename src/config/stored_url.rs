@@ -9,6 +9,8 @@
 use std::fmt::Write as _;
 use std::path::Path;
 
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+
 use crate::config::destination::StoredUrl;
 use crate::config::headers::{HeaderTemplate, SecretSource, is_credential, selects_tenant};
 use crate::config::option::{COMMAND, Given};
@@ -174,15 +176,11 @@ fn absolute(path: &Path) -> String {
 }
 
 fn escape(text: &str) -> String {
-    let mut escaped = String::new();
-    for byte in text.bytes() {
-        if byte.is_ascii_alphanumeric() || b"-._~/:,".contains(&byte) {
-            escaped.push(char::from(byte));
-        } else {
-            let _infallible = write!(escaped, "%{byte:02X}");
-        }
-    }
-    escaped
+    const RESERVED: &AsciiSet =
+        &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
+    const ESCAPED: &AsciiSet = &RESERVED.remove(b'/').remove(b':').remove(b',');
+
+    utf8_percent_encode(text, ESCAPED).to_string()
 }
 
 #[cfg(test)]

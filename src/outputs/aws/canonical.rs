@@ -1,5 +1,7 @@
 //! The canonical forms of a path and a query, which a signature covers.
 
+use percent_encoding::percent_decode_str;
+
 use crate::outputs::http::percent::escape;
 use crate::primitives::sort;
 
@@ -44,14 +46,5 @@ fn join(pairs: &[(String, String)]) -> String {
 
 /// Decodes part of a query as servers do, for which `+` is a space.
 fn unescape(text: &str) -> Vec<u8> {
-    let text = text.replace('+', " ");
-    let mut pieces = text.split('%');
-    let mut bytes = Vec::from(pieces.next().unwrap_or_default());
-    for piece in pieces {
-        let escaped = piece.get(..2).and_then(|digits| u8::from_str_radix(digits, 16).ok());
-        let rest = if escaped.is_some() { &piece[2..] } else { piece };
-        bytes.push(escaped.unwrap_or(b'%'));
-        bytes.extend(rest.bytes());
-    }
-    bytes
+    percent_decode_str(&text.replace('+', " ")).collect()
 }

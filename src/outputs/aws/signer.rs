@@ -1,7 +1,5 @@
 //! The keys, and the signature of a canonical request.
 
-use std::fmt::Write as _;
-
 use ring::{digest, hmac};
 
 use crate::outputs::sasl::{Secret, joined};
@@ -59,7 +57,7 @@ impl Signer {
         for part in scope.split('/') {
             key = hmac::Key::new(hmac::HMAC_SHA256, hmac::sign(&key, part.as_bytes()).as_ref());
         }
-        hex(hmac::sign(&key, text.as_bytes()).as_ref())
+        hex::encode(hmac::sign(&key, text.as_bytes()).as_ref())
     }
 
     fn scope_at(&self, stamp: &str) -> String {
@@ -76,13 +74,5 @@ impl PartialEq for Signer {
 impl Eq for Signer {}
 
 pub(super) fn sha256(bytes: &[u8]) -> String {
-    hex(digest::digest(&digest::SHA256, bytes).as_ref())
-}
-
-fn hex(bytes: &[u8]) -> String {
-    let mut text = String::new();
-    for byte in bytes {
-        let _infallible = write!(text, "{byte:02x}");
-    }
-    text
+    hex::encode(digest::digest(&digest::SHA256, bytes).as_ref())
 }

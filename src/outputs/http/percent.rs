@@ -1,17 +1,13 @@
 //! Percent-encoding for forms and signatures.
 
-use std::fmt::Write as _;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_encode};
 
-/// Percent-encodes all but the unreserved characters of RFC 3986.
+/// All but the unreserved characters of RFC 3986.
+const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
+
 pub(crate) fn escape(bytes: &[u8]) -> String {
     // A reallocation would leave copies of a secret behind.
     let mut text = String::with_capacity(3 * bytes.len());
-    for &byte in bytes {
-        if byte.is_ascii_alphanumeric() || b"-._~".contains(&byte) {
-            text.push(byte.into());
-        } else {
-            let _infallible = write!(text, "%{byte:02X}");
-        }
-    }
+    text.extend(percent_encode(bytes, RESERVED));
     text
 }

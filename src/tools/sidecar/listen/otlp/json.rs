@@ -230,7 +230,7 @@ impl<'de> Visitor<'de> for Field<'_> {
     fn visit_str<E: Error>(self, text: &str) -> Result<(), E> {
         let text = text.get(..STRING_BYTES_MAX).unwrap_or(text);
         match (self.kind, text.strip_prefix("SEVERITY_NUMBER_")) {
-            (Type::Hex, _) => self.put_bytes(from_hex(text).as_deref()),
+            (Type::Hex, _) => self.put_bytes(hex::decode(text).ok().as_deref()),
             (Type::Base64, _) => {
                 let text = text.trim_end_matches('=');
                 let bytes = STANDARD_NO_PAD.decode(text).or_else(|_| URL_SAFE_NO_PAD.decode(text));
@@ -310,11 +310,4 @@ impl Visitor<'_> for Key {
         };
         Ok(self.0.iter().find(|(name, ..)| is_key(name)))
     }
-}
-
-fn from_hex(text: &str) -> Option<Vec<u8>> {
-    (0..text.len())
-        .step_by(2)
-        .map(|at| u8::from_str_radix(text.get(at..at + 2)?, 16).ok())
-        .collect()
 }
