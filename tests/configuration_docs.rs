@@ -9,8 +9,9 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
 use logdrive::Config;
-use logdrive::config::{Accepts, Kind, OPTIONS, OptionSpec};
-use logdrive::internals::config::{PRODUCTION, PresetScope};
+use logdrive::internals::config::{
+    Accepts, Kind, OPTIONS, OptionSpec, PRODUCTION, PresetScope, settings_of,
+};
 use outline::{ESSENTIAL, INTRODUCTION, SECTIONS, SYNTAX, WHILE_UNSET};
 
 #[path = "configuration_docs/outline.rs"]
@@ -55,7 +56,7 @@ fn deployment_examples_put_the_spool_on_a_volume() {
         let text = std::fs::read_to_string(&path).unwrap();
         let mut config = Config::new();
         config.load_environment(variables(&text)).unwrap();
-        let settings = config.settings().unwrap();
+        let settings = settings_of(&config).unwrap();
         let volume = text.lines().find_map(|line| line.trim().strip_prefix(volume)).unwrap();
         let volume = Path::new("/var/lib").join(volume);
         let spool_dir = settings.spool.dir.unwrap();

@@ -8,6 +8,7 @@
 
 mod async_close;
 mod capture;
+pub(crate) mod ext;
 #[cfg(any(feature = "log", feature = "tracing", feature = "slog"))]
 pub mod facade;
 pub(crate) mod flush;
@@ -28,32 +29,27 @@ use std::time::Duration;
 pub use capture::LoggedRecord;
 
 use crate::client::capture::Capture;
+use crate::client::ext::ClientExt;
 use crate::client::flush::FlushReport;
 use crate::client::health::DestinationHealth;
 use crate::client::lifecycle::fork_chain::ForkChain;
 use crate::client::lifecycle::process::ProcessState;
-use crate::client::lifecycle::{exit, failure, signals};
+use crate::client::lifecycle::signals;
 use crate::client::logger::Logger;
 use crate::client::logger::adapter_api::AdapterApi;
 use crate::client::logger::closer::Closer;
 use crate::client::logger::shared::LoggerCore;
-use crate::client::shared_handle::SharedHandle;
 use crate::config::{Builder, Config, Control, DirectivesError, MAIN_DESTINATION};
 use crate::pipeline;
 use crate::pipeline::StartError;
-use crate::pipeline::flush::{FlushRequest, Occasion};
+use crate::pipeline::flush::FlushRequest;
 use crate::pipeline::source::RecordSource;
 use crate::pipeline::telemetry::Telemetry;
 use crate::primitives::error::{Code, Error};
 use crate::primitives::ids::StreamId;
-use crate::primitives::names;
-use crate::primitives::warning::Warning;
 use crate::record::Severity;
 use crate::ring::{Consumer, DumpCause};
-use crate::stats::health::records;
-use crate::stats::monitor::Check;
 use crate::stats::{Health, Snapshot, losses};
-use crate::sys::process::exit::is_finalizing;
 
 /// The stream of the URL's topic.
 const FIRST_STREAM: StreamId = StreamId(0);
@@ -243,71 +239,6 @@ impl Client {
         Ok(client)
     }
 
-    /// Like [`Client::start`], and `start` says when the client creates its files. Its loggers do
-    /// not keep it open.
-    ///
-    /// # Errors
-    ///
-    /// As for [`Client::start`].
-    #[doc(hidden)]
-    pub fn start_as(config: &Config, start: Start) -> Result<Self, Error> {
-        let mut settings = config.settings()?;
-        if settings.client.is_in_memory {
-            let (fork_chain, arena) =
-                ForkChain::without_pipeline(Arc::new(settings)).map_err(start_error)?;
-            return Ok(Self::over(fork_chain, Some(Consumer::new(arena))));
-        }
-
-        // A pipeline that starts later skips this check, because buffering in memory is better
-        // than not logging at all.
-        pipeline::check_dirs(&settings).map_err(start_error)?;
-        let locks = pipeline::rotate_on_open(&mut settings);
-
-        let settings = Arc::new(settings);
-        if start != Start::Now {
-            for destination in settings.each_destination() {
-                pipeline::credentials::allow_late_secrets(destination);
-            }
-        }
-
-        let fork_chain = match start {
-            Start::Now | Start::NowAwaitingSecrets => ForkChain::start(settings, Vec::new()),
-            Start::Lazy => ForkChain::lazy(settings),
-        };
-        let client = Self::over(fork_chain.map_err(start_error)?.holding(locks), None);
-
-        if client.fork_chain().settings().client.behaviour.recovers_at_open {
-            client.fork_chain().start_recovery();
-        }
-        Ok(client)
-    }
-
-    /// For the adapters of logging frameworks: shares the client that has an equal configuration
-    /// and room for `stream`, or else opens one. A `memory://` client is never shared.
-    ///
-    /// # Errors
-    ///
-    /// As for [`Client::start`] and [`Client::stream`].
-    #[doc(hidden)]
-    pub fn lease(
-        config: &Config,
-        start: Start,
-        stream: Option<&str>,
-    ) -> Result<SharedHandle, Error> {
-        SharedHandle::take(&config.for_adapter(), start, stream)
-    }
-
-    /// Creates the files of a client that was opened lazily, and starts recovering the records of
-    /// earlier processes.
-    ///
-    /// # Errors
-    ///
-    /// `Io` as for [`Client::start`], or `Closed`.
-    #[doc(hidden)]
-    pub fn start_now(&self) -> Result<(), Error> {
-        self.fork_chain().start_now()
-    }
-
     /// Like [`Client::start`], but also delivers the records of `others`, the sidecar's inputs.
     ///
     /// The spool never falls back to memory here, because an input does not read its data again
@@ -365,22 +296,6 @@ impl Client {
         Ok(logger)
     }
 
-    /// Checks that [`Client::stream`] would accept `name`.
-    ///
-    /// # Errors
-    ///
-    /// `InvalidArgument`, with a description of valid names.
-    #[doc(hidden)]
-    pub fn check_stream_name(name: &str) -> Result<(), Error> {
-        if names::is_topic(name) {
-            return Ok(());
-        }
-        let detail = format!(
-            "stream name '{name}': use 1 to 249 of A-Z a-z 0-9 . _ -, and neither . nor .."
-        );
-        Err(Error::new(Code::InvalidArgument, detail))
-    }
-
     /// Blocks until every destination has acknowledged or dropped each record accepted so far. Use
     /// [`Client::flush_checked`] to distinguish the two. Other threads can keep logging.
     ///
@@ -429,98 +344,6 @@ impl Client {
             }
         }
         Ok(self.report_losses_since(before))
-    }
-
-    /// Like [`Client::flush`], but calls `go_on` every few milliseconds and stops if it returns
-    /// false. Bindings use it to handle signals during a long wait.
-    ///
-    /// # Errors
-    ///
-    /// As for [`Client::flush`], including when `go_on` stops the wait.
-    #[doc(hidden)]
-    pub fn flush_interruptibly(
-        &self,
-        deadline: Duration,
-        mut go_on: impl FnMut() -> bool,
-    ) -> Result<(), Error> {
-        let request = self.request_flush();
-        if request.is_none_or(|request| request.wait(Occasion::Timeout(deadline), &mut go_on)) {
-            return Ok(());
-        }
-        Err(self.timeout_error())
-    }
-
-    /// The flush of a logging framework: waits for each destination only while it makes progress.
-    /// An outage delays at most one call. `go_on` is as for [`Client::flush_interruptibly`].
-    ///
-    /// Returns false if records remain in a spool.
-    #[doc(hidden)]
-    pub fn flush_unless_stalled(&self, mut go_on: impl FnMut() -> bool) -> bool {
-        self.request_flush().is_none_or(|request| request.wait(Occasion::Framework, &mut go_on))
-    }
-
-    /// For a framework that may flush after each record: waits for the local outputs while they
-    /// make progress, and never for the network. Returns whether they have all accepted records.
-    #[doc(hidden)]
-    pub fn flush_local(&self) -> bool {
-        let flusher = self.fork_chain().running().and_then(ProcessState::flusher);
-        // While libraries are finalized, the exit decides what may wait.
-        flusher.is_none_or(|flusher| !is_finalizing() && flusher.flush_local(Occasion::Record))
-    }
-
-    /// For a framework that may abort after a FATAL record: waits up to `timeout` for the network
-    /// destinations, but at most once in ten seconds. `flush_on` covers the local outputs.
-    ///
-    /// Returns false if it timed out or did not wait.
-    #[doc(hidden)]
-    pub fn flush_before_abort(&self, timeout: Duration) -> bool {
-        let flusher = self.fork_chain().running().and_then(ProcessState::flusher);
-        flusher.is_none_or(|flusher| flusher.flush_before_abort(timeout))
-    }
-
-    /// Flushes all clients of the process as a normal exit does, and issues their final warnings.
-    /// This is for a runtime that must see those warnings, or that ends without exit handlers.
-    /// Repeated calls share one time limit. `go_on` is as for [`Client::flush_interruptibly`].
-    #[doc(hidden)]
-    pub fn flush_all_at_exit(mut go_on: impl FnMut() -> bool) {
-        exit::flush_all(&mut go_on);
-    }
-
-    /// Returns whether the exit flush of this process has begun.
-    #[doc(hidden)]
-    pub fn is_exiting() -> bool {
-        exit::has_begun()
-    }
-
-    /// For language bindings that implement their own `flush_checked`: returns the total numbers of
-    /// dropped and refused records that earlier flushes have reported. Read this before a flush.
-    /// Afterwards, pass it to `report_losses_since` to get the number of new losses.
-    #[doc(hidden)]
-    pub fn reported_losses(&self) -> FlushReport {
-        let first = self.fork_chain().processes().next();
-        first.map(|process| process.flushes.reported()).unwrap_or_default()
-    }
-
-    /// For language bindings: returns how many records were dropped or refused beyond the totals in
-    /// `before`, which the caller got from `reported_losses` before flushing. It also marks all
-    /// losses so far as reported, so that later flushes do not report them again.
-    #[doc(hidden)]
-    pub fn report_losses_since(&self, before: FlushReport) -> FlushReport {
-        let mut dropped = 0;
-        let mut refused = self.fork_chain().refused_without_pipeline();
-        for telemetry in self.fork_chain().processes().flat_map(ProcessState::all_telemetry) {
-            let stats = telemetry.read();
-            dropped += telemetry.lost_in_this_run(&stats);
-            refused += stats.refused_total();
-        }
-
-        if let Some(process) = self.fork_chain().processes().next() {
-            process.flushes.set_reported(FlushReport { dropped, refused });
-        }
-        FlushReport {
-            dropped: dropped.saturating_sub(before.dropped),
-            refused: refused.saturating_sub(before.refused),
-        }
     }
 
     /// After a flush, returns how many of the records with the sequence numbers `numbers` the
@@ -636,64 +459,9 @@ impl Client {
         self.close_within(None)
     }
 
-    /// For bindings whose result has no statistics: like [`Client::close`], or without a `deadline`
-    /// like [`Client::close_default`].
-    ///
-    /// # Errors
-    ///
-    /// As for [`Client::close`], or `Io` if any destination has dropped accepted records.
-    #[doc(hidden)]
-    pub fn close_checked(self, deadline: Option<Duration>) -> Result<(), Error> {
-        self.clone().close_within(deadline)?;
-        self.check_drops()
-    }
-
-    /// Like [`Client::close_checked`]. `go_on` is as for [`Client::flush_interruptibly`].
-    ///
-    /// # Errors
-    ///
-    /// As for [`Client::close_checked`].
-    #[doc(hidden)]
-    pub fn close_interruptibly(
-        self,
-        deadline: Option<Duration>,
-        mut go_on: impl FnMut() -> bool,
-    ) -> Result<(), Error> {
-        self.fork_chain().withdraw_offer();
-        let Some(request) = self.request_flush() else { return self.close_checked(deadline) };
-        let occasion = deadline.map_or(Occasion::Close, Occasion::Timeout);
-        self.close_after_flush(request.wait(occasion, &mut go_on))
-    }
-
-    /// Closes a client for a garbage collector, without waiting for a destination that is failing.
-    /// During exit the client stays open instead, so that its late records are flushed as all are.
-    #[doc(hidden)]
-    pub fn close_as_garbage(self) {
-        if exit::has_begun() {
-            return std::mem::forget(self);
-        }
-        let request = self.request_flush();
-        let is_flushed = request.is_none_or(|it| it.wait(Occasion::Collection, &mut || true));
-        let _reported_as_a_warning = self.close_after_flush(is_flushed);
-    }
-
     fn close_after_flush(self, is_flushed: bool) -> Result<(), Error> {
         // After a timeout, records that other threads have logged meanwhile get no extra time.
         self.close_checked(if is_flushed { None } else { Some(Duration::ZERO) })
-    }
-
-    /// Checks that no destination has dropped an accepted record since the client was opened.
-    ///
-    /// # Errors
-    ///
-    /// `Io`, with the number of dropped records.
-    #[doc(hidden)]
-    pub fn check_drops(&self) -> Result<(), Error> {
-        let destinations = self.fork_chain().processes().flat_map(ProcessState::all_telemetry);
-        match destinations.map(|telemetry| telemetry.lost_in_this_run(&telemetry.read())).sum() {
-            0 => Ok(()),
-            count => Err(Error::new(Code::Io, format!("dropped {}", records(count)))),
-        }
     }
 
     fn close_within(self, deadline: Option<Duration>) -> Result<Snapshot, Error> {
@@ -711,18 +479,6 @@ impl Client {
     /// Returns whether this client or a clone of it has been closed.
     pub fn is_closed(&self) -> bool {
         self.fork_chain().is_closed()
-    }
-
-    /// Returns whether a close has finished, so that no further warnings follow.
-    #[doc(hidden)]
-    pub fn has_stopped(&self) -> bool {
-        self.fork_chain().has_stopped()
-    }
-
-    /// Returns whether `other` is a clone of this client.
-    #[doc(hidden)]
-    pub fn is_same(&self, other: &Self) -> bool {
-        Arc::ptr_eq(&self.shared, &other.shared)
     }
 
     /// Starts the client in this process now, and reopens its log files.
@@ -845,29 +601,6 @@ impl Client {
     /// ```
     pub fn dump(&self) {
         self.shared.core.fork_chain().dump_recorder(DumpCause::Request);
-    }
-
-    /// For bindings: ships the flight recorders of all clients, because of an uncaught exception.
-    #[doc(hidden)]
-    pub fn dump_all_for_exception() {
-        failure::dump_all(DumpCause::Exception);
-    }
-
-    /// For bindings that use `Config::poll_warnings`: removes and returns the pending warnings.
-    #[doc(hidden)]
-    pub fn take_warnings(&self) -> Vec<Warning> {
-        if self.process().is_some_and(|process| !process.registry().arena().is_closed()) {
-            for destination in self.all_telemetry() {
-                destination.warn(Check::Periodic);
-            }
-        }
-
-        // The run before a change of user may still be delivering.
-        let mut warnings = Vec::new();
-        for pipeline in self.fork_chain().processes().filter_map(ProcessState::pipeline) {
-            warnings.extend(pipeline.telemetry().warnings.take());
-        }
-        warnings
     }
 
     /// Disables loss reports for records refused for these `reasons`, for a caller that retries

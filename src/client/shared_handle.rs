@@ -8,6 +8,7 @@
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use crate::client::ext::ClientExt;
 use crate::client::lifecycle::closers::{self, CLOSE_TIMEOUT};
 use crate::client::lifecycle::exit;
 use crate::client::logger::Logger;

@@ -14,6 +14,7 @@ use crate::primitives::error::{Code, Error};
 /// assert!(matches!(error, ConfigError::UnknownOption { .. }));
 /// ```
 #[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
 pub enum ConfigError {
     /// No option has this name.
     #[error("unknown option `{name}`{}", suggestion(.nearest))]
@@ -119,7 +120,7 @@ pub(super) fn excerpt(text: &str) -> String {
 
 /// Returns a "did you mean" suffix for an error message if one of `known` resembles `name`, and
 /// otherwise an empty string.
-pub fn did_you_mean<'a>(name: &str, known: impl Iterator<Item = &'a str>) -> String {
+pub(crate) fn did_you_mean<'a>(name: &str, known: impl Iterator<Item = &'a str>) -> String {
     nearest(name, known).map_or(String::new(), |known| format!("; did you mean `{known}`?"))
 }
 

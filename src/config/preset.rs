@@ -137,7 +137,7 @@ mod tests {
     #[test]
     fn a_jvm_and_a_test_get_no_signal_handlers() {
         let mut jvm = Config::from_url(URL).unwrap();
-        jvm.expect_sigsegv();
+        crate::config::binding::expect_sigsegv(&mut jvm);
         assert!(!jvm.settings().unwrap().client.flush_on_signal);
         assert!(!settings("memory://?preset=production").client.flush_on_signal);
     }

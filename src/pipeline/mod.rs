@@ -286,7 +286,7 @@ impl Pipeline {
         warnings.extend(of_earlier_runs);
         if let Some(text) = survey::new_warning_of_missing_volume(&settings) {
             warnings.add(WarningKind::CrashSafety, text.clone());
-            main.notifier.notify(Event::PromiseWeaker { text });
+            main.notifier.notify(Event::CrashSafetyReduced { text });
         }
 
         let contexts = Vec::from_iter(prepared.iter().map(|it| it.shared.clone()));

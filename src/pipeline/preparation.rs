@@ -35,7 +35,7 @@ pub(super) fn prepare_branches(
         let Some(error) = &made.failure else {
             if let Some(text) = fallback_message {
                 attempt.counters[0].storage_errors.lock().fallback = Some(String::clone(&text));
-                branches[0].shared.notifier.notify(Event::PromiseWeaker { text });
+                branches[0].shared.notifier.notify(Event::CrashSafetyReduced { text });
             }
             return Ok((branches, made));
         };

@@ -59,8 +59,7 @@ pub enum Event {
     /// The spool has had free space for one second after [`Event::SpoolFull`].
     SpoolHasRoom,
     /// Crash safety is reduced, for example because the spool fell back to memory.
-    /// [`Event::crash_safety_reduced`] matches this event.
-    PromiseWeaker {
+    CrashSafetyReduced {
         /// The effect, the cause and a suggested fix.
         text: String,
     },
@@ -72,36 +71,13 @@ pub enum Event {
         stored: u64,
     },
     /// This client cannot recover an orphaned spool with the same `name`. Reported once.
-    /// [`Event::orphan_skipped`] matches this event.
-    SlotLeft {
+    OrphanSkipped {
         /// The client instance that wrote the spool.
         instance: InstanceId,
         /// Why the spool cannot be recovered: one of the reasons that the statistics list under
         /// `slots_left`.
         reason: &'static str,
     },
-}
-
-impl Event {
-    /// If this event says that crash safety is reduced, returns the effect, the cause and a fix.
-    ///
-    /// ```
-    /// # use logdrive::Event;
-    /// let event = Event::PromiseWeaker { text: "the disk is full".to_owned() };
-    /// assert_eq!(event.crash_safety_reduced(), Some("the disk is full"));
-    /// assert_eq!(event.orphan_skipped(), None);
-    /// ```
-    pub fn crash_safety_reduced(&self) -> Option<&str> {
-        let Self::PromiseWeaker { text } = self else { return None };
-        Some(text)
-    }
-
-    /// If this event says that an orphaned spool cannot be recovered, returns the instance that
-    /// wrote the spool, and the reason.
-    pub fn orphan_skipped(&self) -> Option<(InstanceId, &'static str)> {
-        let Self::SlotLeft { instance, reason } = self else { return None };
-        Some((*instance, reason))
-    }
 }
 
 pub(crate) type EventCallback = Callback<Event>;

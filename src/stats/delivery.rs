@@ -85,8 +85,6 @@ pub(crate) struct Delivery {
     /// The reasons of `adopted_dropped`.
     pub earlier_losses: Losses,
     pub is_on_standby: bool,
-    /// The records that an index has stored only with attributes inside one string field.
-    pub flattened: u64,
     /// How long the oldest pending record has been in the spool, whatever its timestamp. `None`
     /// without a backlog.
     ///

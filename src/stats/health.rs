@@ -297,7 +297,7 @@ pub(super) fn hazards(stats: &Snapshot, errors: &StorageErrors) -> Vec<Hazard> {
                        recent records was lost";
         hazards.push(Hazard::lasting("truncated", message));
     }
-    if stats.spool_is_ephemeral() {
+    if stats.spool_is_ephemeral {
         let message = "systemd deletes the spool of a dynamic user when the service stops; set \
                        StateDirectory= in the unit and point spool.dir into it";
         hazards.push(Hazard::lasting("ephemeral", message));

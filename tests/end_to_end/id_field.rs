@@ -60,7 +60,7 @@ fn other_outputs_refuse_the_option() {
     let env = TestEnv::new();
     for scheme in ["elasticsearch", "otlp", "receivers"] {
         let url = env.url_with_scheme(scheme, &[reserved_address()], "http.id_field=id");
-        let error = Config::from_url(&url).unwrap().settings().err().unwrap().to_string();
+        let error = Config::from_url(&url).unwrap().check().err().unwrap().to_string();
         assert!(error.contains("requires the http output"), "{error}");
     }
 }

@@ -84,7 +84,7 @@ fn spool_for_another_destination_is_delivered_only_on_request() {
     let mut config = Config::from_url(&env.url(&[receiver.address], &spool)).unwrap();
     let count = event_count.clone();
     config.on_event(move |event| {
-        let is_left = event.orphan_skipped().is_some();
+        let is_left = matches!(event, logdrive::Event::OrphanSkipped { .. });
         count.fetch_add(u64::from(is_left), Ordering::Relaxed);
     });
     let access = Client::start(&config).unwrap();

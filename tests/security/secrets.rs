@@ -5,6 +5,7 @@ use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
+use logdrive::internals::config::settings_of;
 use logdrive::{Client, Config, Severity};
 
 use crate::line;
@@ -83,7 +84,7 @@ fn in_process(env: &TestEnv, address: std::net::SocketAddr, settings: &str) -> S
     });
     let stats = client.stats();
     let late = client.close(Duration::ZERO).unwrap_err();
-    format!("{config:?} {:?} {stats:?} {stats} {late} {late:?}", config.settings())
+    format!("{config:?} {:?} {stats:?} {stats} {late} {late:?}", settings_of(&config))
 }
 
 fn assert_not_below(dir: &Path) {

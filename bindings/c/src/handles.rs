@@ -14,7 +14,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use logdrive_bindings::recent;
 use logdrive_core::internals::client::site::Handle;
-use logdrive_core::internals::client::{AdapterApi, SharedHandle};
+use logdrive_core::internals::client::{AdapterApi, ClientExt, SharedHandle};
 use logdrive_core::internals::ring::abandoned;
 use logdrive_core::internals::sys::atomic_arc::AtomicArc;
 use logdrive_core::internals::sys::{cancel, sanitizers, signal_stack, signals};
@@ -442,7 +442,8 @@ mod tests {
         });
         let shared: *const ConfigHandle = std::ptr::without_provenance(shared);
         change_config(shared, |config| config.set("url", "receivers://h/t")).unwrap().unwrap();
-        let settings = super::config(shared).unwrap().settings().unwrap();
+        let config = super::config(shared).unwrap();
+        let settings = logdrive_core::internals::config::settings_of(&config).unwrap();
         assert_eq!(settings.batch.workers, 3);
         assert_eq!(settings.batch.linger, Duration::from_millis(7));
         assert_eq!(settings.client.name, "n");

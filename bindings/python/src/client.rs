@@ -3,8 +3,10 @@
 use std::sync::Arc;
 
 use logdrive_core::Config;
-use logdrive_core::config::OPTIONS;
-use logdrive_core::internals::client::{LentConsole, default_to_stderr, lend_console};
+use logdrive_core::internals::client::{ClientExt, LentConsole};
+use logdrive_core::internals::config::{
+    OPTIONS, default_to_stderr, lend_console, prefer_direct_writes,
+};
 use logdrive_core::internals::sys::forced_unwind;
 use pyo3::exceptions::PyTypeError;
 use pyo3::prelude::*;
@@ -54,7 +56,7 @@ impl Client {
 
         let mut config = Config::new();
         if sharing_key.is_some() {
-            config.prefer_direct_writes();
+            prefer_direct_writes(&mut config);
         }
         if let Some(Console { destination, is_standard, is_default }) = _console {
             lend_console(&mut config, LentConsole { destination, is_standard });

@@ -11,7 +11,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use logdrive_core::config::Control;
-use logdrive_core::internals::client::{SharedHandle, Start};
+use logdrive_core::internals::client::{ClientExt, SharedHandle, Start};
+use logdrive_core::internals::config::{set_sharing_key, settings_of};
 use logdrive_core::{Client, Code, Config, Error};
 use pyo3::exceptions::PyException;
 use pyo3::prelude::*;
@@ -72,7 +73,7 @@ impl Handle {
     /// Checks the configuration and directories, without creating files or threads. With a
     /// `sharing_key`, the client is shared among the handles with that key and equal options.
     pub(crate) fn open(mut config: Config, sharing_key: Option<u64>) -> Result<Arc<Self>, Error> {
-        let settings = config.settings()?;
+        let settings = settings_of(&config)?;
         let notices = Notices::subscribe(&mut config, settings.client.warnings);
 
         let is_eager = settings.client.control == Control::Eager;
@@ -80,7 +81,7 @@ impl Handle {
         let mut shared_handle = None;
         let core = match sharing_key {
             Some(key) => {
-                config.set_sharing_key(key);
+                set_sharing_key(&mut config, key);
                 let lease = Client::lease(&config, start, None)?;
                 shared_handle.insert(lease).client().clone()
             }

@@ -5,7 +5,8 @@
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::{Mutex, PoisonError};
 
-use logdrive_core::internals::client::take_resumptions;
+use logdrive_core::internals::client::{ClientExt, take_resumptions};
+use logdrive_core::internals::config::poll_warnings;
 use logdrive_core::{Client, Code, Config, WarningKind};
 use pyo3::exceptions::PyException;
 use pyo3::prelude::*;
@@ -37,7 +38,7 @@ impl Notices {
     /// Subscribes to the warnings of the client that `config` will start.
     pub(crate) fn subscribe(config: &mut Config, is_enabled: bool) -> Self {
         // Relaxed: a hint; the warnings themselves are behind a lock.
-        config.poll_warnings(|| {
+        poll_warnings(config, || {
             NOTIFICATIONS.fetch_add(1, Ordering::Relaxed);
         });
         // Relaxed: as above.

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use logdrive::internals::client::AdapterApi;
 use logdrive::internals::client::levels::{Framework, PolledFramework};
+use logdrive::internals::config::settings_of;
 use logdrive::{Client, Config, Error};
 
 /// A client and the options that bindings need from its configuration.
@@ -32,7 +33,7 @@ impl OpenClient {
     /// # Errors
     /// If `config` is invalid.
     pub fn over(client: Client, config: &Config) -> Result<Self, Error> {
-        let record_bytes_max = config.settings()?.ring.record_bytes_max as usize;
+        let record_bytes_max = settings_of(config)?.ring.record_bytes_max as usize;
         let framework = Arc::<PolledFramework>::default();
         let levels = AdapterApi::of(&client).levels();
         levels.add_polled_framework(&(framework.clone() as Arc<dyn Framework>));

@@ -29,6 +29,7 @@ use output::CappedOutput;
 /// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[repr(u8)]
+#[non_exhaustive]
 pub enum Codec {
     /// No compression.
     None = 0,

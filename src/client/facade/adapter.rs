@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use crate::client::Client;
+use crate::client::ext::ClientExt;
 use crate::client::facade::scratch::{Scratch, with_scratch};
 use crate::client::facade::upstream::Upstream;
 use crate::client::logger::Logger;

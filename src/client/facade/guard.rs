@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use crate::client::Client;
+use crate::client::ext::ClientExt;
 use crate::primitives::error::Error;
 use crate::stats::Snapshot;
 

@@ -14,6 +14,7 @@ use std::time::Duration;
 use ::log::{Level, LevelFilter, Log, Metadata, Record, SetLoggerError, kv};
 
 use crate::client::Client;
+use crate::client::ext::ClientExt;
 use crate::client::facade::adapter::{Adapter, OwnLevel, Site, Verdict};
 use crate::client::facade::scratch::Scratch;
 use crate::client::facade::upstream::Upstream;

@@ -80,7 +80,7 @@ impl DurabilityWarnings {
     }
 
     fn warn(&self, text: String) {
-        self.notifier.notify(Event::PromiseWeaker { text });
+        self.notifier.notify(Event::CrashSafetyReduced { text });
     }
 }
 

@@ -286,7 +286,7 @@ impl Adoption {
         if let Some(warnings) = &self.warnings {
             warnings.add(WarningKind::CrashSafety, text.clone());
         }
-        self.shared.notifier.notify(Event::PromiseWeaker { text });
+        self.shared.notifier.notify(Event::CrashSafetyReduced { text });
     }
 
     /// Raises the warnings that a survey of the other slots has newly found.
@@ -363,7 +363,9 @@ impl Adoption {
     fn report_foreign(&mut self, others: VecSet<InstanceId>) -> bool {
         let mut has_new = false;
         for &instance in others.iter().filter(|other| !self.others.contains(other)) {
-            self.shared.notifier.notify(Event::SlotLeft { instance, reason: OTHER_DESTINATION });
+            self.shared
+                .notifier
+                .notify(Event::OrphanSkipped { instance, reason: OTHER_DESTINATION });
             has_new = true;
         }
         self.shared.counters.batch.slots_elsewhere.set(others.len() as u64);
@@ -398,7 +400,7 @@ impl Adoption {
     fn report_unreadable(&mut self, instance: InstanceId) {
         if self.unreadable.insert(instance) {
             let reason = UNREADABLE_RINGS;
-            self.shared.notifier.notify(Event::SlotLeft { instance, reason });
+            self.shared.notifier.notify(Event::OrphanSkipped { instance, reason });
             self.shared.counters.batch.slots_unreadable.add(1);
         }
     }

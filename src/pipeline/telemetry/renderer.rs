@@ -74,12 +74,10 @@ impl Renderer {
         let servers = conditions_to_json(&health.delivery.servers);
         let waiting_since_ms = health.delivery.waiting_since_ms(now_ms);
         let losses = losses_to_json(&health.losses);
-        let flattened = health.delivery.flattened;
 
         format!(
             "\"figures\":{stats},\"problems\":{problems},\"unread\":{unread},\"control\":{control},\
              \"sites\":{sites},\"suppressed\":{suppressed},\"servers\":{servers},\
-             \"flattened\":{flattened},\
              \"client\":\"{client}\",\"waiting_since_ms\":{waiting_since_ms},\"losses\":{losses}"
         )
     }

@@ -23,7 +23,7 @@ pub(crate) struct Summary {
     pub adopted_delivered: u64,
     /// Records sent over a protocol without acknowledgements.
     pub unconfirmed: u64,
-    /// The source of `dropped`, `lost` and `lost_total`.
+    /// The source of `dropped`, `lost_at_close` and `lost_total`.
     #[serde(skip)]
     losses: Losses,
     #[serde(serialize_with = "json::object")]
@@ -36,8 +36,7 @@ pub(crate) struct Summary {
     damaged: u64,
     #[serde(skip)]
     arena_is_lost: bool,
-    /// The released name of `lost_at_close`.
-    lost: u64,
+    lost_at_close: u64,
     lost_total: u64,
     loss_reports: u64,
     spool_errors: u64,
@@ -97,7 +96,7 @@ impl Summary {
     fn add_losses(&mut self, losses: &Losses) {
         self.losses.merge(losses);
         self.dropped = self.losses.dropped();
-        self.lost = self.losses.get(Scope::ThisRun, LossReason::AtClose);
+        self.lost_at_close = self.losses.get(Scope::ThisRun, LossReason::AtClose);
         self.lost_total = self.losses.total();
     }
 

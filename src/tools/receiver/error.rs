@@ -21,6 +21,7 @@ use crate::tools::receiver::auth::GuardError;
 /// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```
 #[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
 pub enum ReceiverError {
     /// An option is invalid.
     #[error("{0}")]
@@ -53,6 +54,7 @@ pub enum ReceiverError {
 
 /// Why a receiver's directory cannot be used.
 #[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
 pub enum StoreError {
     /// Another receiver holds the directory's lock.
     #[error("{0} is in use by another receiver: give each its own directory")]

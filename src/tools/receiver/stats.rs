@@ -271,6 +271,7 @@ pub(crate) fn add(counter: &AtomicU64, amount: u64) {
 
 /// A snapshot of a receiver's statistics since startup.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct Stats {
     /// Connections accepted.
     pub connections: u64,
@@ -303,6 +304,7 @@ pub struct Stats {
 
 /// A relay's delivery statistics, including records recovered from earlier runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct Forwarded {
     /// Records that the next hop acknowledged.
     pub delivered: u64,

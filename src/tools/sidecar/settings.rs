@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::error::Error;
 
+use crate::client::ext::ClientExt;
 use crate::client::logger::adapter_api::AdapterApi;
 use crate::primitives::ids::StreamId;
 use crate::primitives::names;

@@ -3,7 +3,10 @@
 use std::path::Path;
 
 use jni_sys::{JNIEnv, jboolean, jbyteArray, jclass, jint, jlong};
-use logdrive::internals::client::AdapterApi;
+use logdrive::internals::client::{AdapterApi, ClientExt};
+use logdrive::internals::config::{
+    expect_sigsegv, let_adapters_refuse_large_records, poll_warnings, set_local_zone,
+};
 use logdrive::internals::slots::program;
 use logdrive::{Code, Config, Error};
 use logdrive_bindings::client::{OpenClient, timeout_from_ms};
@@ -68,7 +71,7 @@ pub(crate) fn config_of(options: &[u8]) -> Result<Config, Error> {
 
     let zone = words.next().ok_or_else(malformed)?;
     let offset_seconds = words.next().and_then(|it| it.parse().ok()).ok_or_else(malformed)?;
-    config.set_local_zone(zone, offset_seconds);
+    set_local_zone(&mut config, zone, offset_seconds);
     program::set_entry_point(Path::new(words.next().ok_or_else(malformed)?));
 
     while let Some(name) = words.next() {
@@ -78,10 +81,10 @@ pub(crate) fn config_of(options: &[u8]) -> Result<Config, Error> {
     config.load_environment(std::env::vars_os())?;
 
     // `io.logdrive.WarningPoller` polls on a timer.
-    config.poll_warnings(|| ());
-    config.expect_sigsegv();
+    poll_warnings(&mut config, || ());
+    expect_sigsegv(&mut config);
     // Appenders turn `record.truncate` on by default, and report a refusal to their framework.
-    config.let_adapters_refuse_large_records();
+    let_adapters_refuse_large_records(&mut config);
     Ok(config)
 }
 

@@ -2,8 +2,8 @@
 
 use jni_sys::{JNIEnv, jbyteArray, jclass, jint, jlong};
 use logdrive::Client;
-use logdrive::internals::client::AdapterApi;
 use logdrive::internals::client::levels::Reach;
+use logdrive::internals::client::{AdapterApi, ClientExt};
 use logdrive::internals::record::SiteTag;
 use logdrive::internals::record::directives::Origin;
 use logdrive_bindings::guard;

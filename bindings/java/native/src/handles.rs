@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use logdrive::internals::client::SharedHandle;
+use logdrive::internals::client::{ClientExt, SharedHandle};
 use logdrive::internals::sys::backport;
 use logdrive::{Code, Logger};
 use logdrive_bindings::client::OpenClient;

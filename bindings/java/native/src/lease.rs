@@ -1,7 +1,8 @@
 //! The native methods through which appenders share a client.
 
 use jni_sys::{JNIEnv, jboolean, jbyteArray, jclass, jint, jlong};
-use logdrive::internals::client::{AdapterApi, Start};
+use logdrive::internals::client::{AdapterApi, ClientExt, Start};
+use logdrive::internals::config::expect_margins;
 use logdrive::internals::record::Margins;
 use logdrive::{Client, Code, Error};
 use logdrive_bindings::client::OpenClient;
@@ -56,7 +57,7 @@ fn take(
 ) -> Result<i64, Error> {
     let mut config = client::config_of(options)?;
     let has_formatter = formatter.is_some();
-    config.expect_margins(formatter.unwrap_or_default());
+    expect_margins(&mut config, formatter.unwrap_or_default());
 
     let lease = Client::lease(&config, start, stream)?;
     if has_formatter {

@@ -4,7 +4,7 @@ use std::io;
 
 use jni_sys::{JNIEnv, jboolean, jbyteArray, jclass, jlong};
 use logdrive::Client;
-use logdrive::internals::client::AdapterApi;
+use logdrive::internals::client::{AdapterApi, ClientExt};
 use logdrive::internals::record::Margins;
 use logdrive_bindings::guard;
 

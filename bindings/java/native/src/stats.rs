@@ -84,19 +84,17 @@ mod tests {
 
     #[test]
     fn each_statistic_is_serialized_as_one_line() {
-        let instance = "00ff".repeat(8);
-        let mut snapshot =
-            Snapshot { instance, accepted: 7, spool_memory_mode: true, ..Snapshot::default() };
+        let mut snapshot = Snapshot::default();
+        snapshot.instance = "00ff".repeat(8);
+        snapshot.accepted = 7;
+        snapshot.spool_memory_mode = true;
         snapshot.refused = vec![("ring_full", 2)];
-        let address = "[::1]:9092".to_owned();
-        let last_failure = "a\nb".to_owned();
-        let receiver = ReceiverStats {
-            address,
-            is_connected: true,
-            records: 5,
-            last_failure,
-            ..Default::default()
-        };
+
+        let mut receiver = ReceiverStats::default();
+        receiver.address = "[::1]:9092".to_owned();
+        receiver.is_connected = true;
+        receiver.records = 5;
+        receiver.last_failure = "a\nb".to_owned();
         snapshot.sender.receivers = vec![receiver];
         let text = lines(&snapshot);
         assert!(text.starts_with("00ff00ff00ff00ff00ff00ff00ff00ff\n"), "{text}");

@@ -59,6 +59,7 @@ impl Statistics {
         let addresses = cx.pool.addresses(|it| router.is_refused_by(cx.now, it));
         let mut stats = self.stats_in_memory(cx, router, addresses.stats);
         stats.adopted_dropped = earlier_losses.total();
+        stats.flattened = cx.flattened;
         let counts = self.add_spool_totals(cx, &mut stats);
 
         let blocked = router.blocked(cx);
@@ -75,7 +76,6 @@ impl Statistics {
             earlier_losses,
             servers: addresses.conditions,
             is_on_standby: cx.pool.hosts.is_on_standby(),
-            flattened: cx.flattened,
             lag: cx.backlog.lag(wall_ms, |_| true),
         };
         SenderSnapshot { stats, counts, blocked, delivery, taken_at: cx.now }

@@ -11,6 +11,7 @@ use super::queue::{Item, Queue};
 use super::tail::Tail;
 use super::{is_process_one, warn, warn_of_no_logging};
 use crate::client::Start;
+use crate::client::ext::ClientExt;
 use crate::client::logger::adapter_api::{AdapterApi, Call, Caller};
 use crate::client::logger::route::Route;
 use crate::client::logger::unfinished::UnfinishedRecords;

@@ -23,12 +23,12 @@ pub(super) fn log(event: &Event, stats: Option<&Snapshot>) {
              destination or raise spool.bytes_max",
         ),
         Event::SpoolHasRoom => info("the spool has free space again: inputs resumed"),
-        Event::PromiseWeaker { text } => warn(text),
+        Event::CrashSafetyReduced { text } => warn(text),
         Event::SlotAdopted { stored: 0, .. } => {}
         Event::SlotAdopted { stored, .. } => {
             info(&format!("recovered {stored} waiting records from an earlier run"))
         }
-        Event::SlotLeft { instance, reason } => warn(&format!(
+        Event::OrphanSkipped { instance, reason } => warn(&format!(
             "cannot recover the spool of run {instance} ({reason}); see `logdrive spool`"
         )),
     }

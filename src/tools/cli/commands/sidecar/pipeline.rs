@@ -203,7 +203,7 @@ impl Pipeline {
     }
 
     fn handle_event(&self, event: &Event) {
-        if let Event::SlotLeft { instance, reason: OTHER_DESTINATION } = event
+        if let Event::OrphanSkipped { instance, reason: OTHER_DESTINATION } = event
             && let Some(root) = &self.spool_dir
             && let Some(spool) = StrandedSpool::read(root, *instance, self.url.as_ref())
         {
