@@ -99,6 +99,13 @@ impl Prepared {
         Ok(Self { stores, shared, slot_dirs, was_vacant, needs_recovery, encoder, new_encoder })
     }
 
+    /// Returns why the spool has begun in memory, if it should be on a disk that no option names.
+    pub(super) fn default_disk_failure(&self) -> Option<String> {
+        let disk = self.stores.writer.disk_status();
+        let has_failed = self.slot_dirs.is_on_default_disk() && disk.is_memory_mode();
+        has_failed.then(|| disk.why_memory_mode())
+    }
+
     /// Builds this destination's batcher, which reads from `rings`, and its sender. Returns the
     /// handles to the destination's threads and statistics.
     ///

@@ -1,7 +1,8 @@
 //! Creates the files of all destinations of a client, and the arena that they share.
 //!
 //! If `state.dir` cannot hold the arena, everything is created again with a [`Fallback`], because
-//! shared memory outlasts the process and private memory does not.
+//! shared memory outlasts the process and private memory does not. If a default directory on a disk
+//! fails, shared memory becomes the default.
 
 use std::io;
 use std::sync::Arc;
@@ -14,7 +15,7 @@ use crate::pipeline::direct::DirectWriter;
 use crate::pipeline::shared::prepare::{self, NewArena};
 use crate::primitives::clock::Clock;
 use crate::primitives::event::Event;
-use crate::storage::slots::{self, Fallback, Scan};
+use crate::storage::slots::{self, Fallback, Scan, SlotDirs};
 use crate::sys::fs::descriptor;
 
 /// Returns the destinations in order, and their arena. A failure leaves no files behind.
@@ -31,7 +32,16 @@ pub(super) fn prepare_branches(
     let mut fallback_message = None;
 
     loop {
-        let (branches, made) = try_prepare(direct, clock, pid, &mut attempt)?;
+        let tried = try_prepare(direct, clock, pid, &mut attempt);
+        // This holds at most once, because no destination is on that disk afterwards.
+        if has_default_disk_failed(settings, &tried) {
+            slots::give_up_disk();
+            attempt.scan = Scan::default();
+            discard(tried.map(|(branches, _)| branches).unwrap_or_default());
+            continue;
+        }
+
+        let (branches, made) = tried?;
         let Some(error) = &made.failure else {
             if let Some(text) = fallback_message {
                 attempt.counters[0].storage_errors.lock().fallback = Some(String::clone(&text));
@@ -56,6 +66,29 @@ pub(super) fn prepare_branches(
         attempt = Attempt { scan: Scan::default(), fallback: Some(fallback), ..attempt };
         discard(branches);
     }
+}
+
+/// Returns whether a disk that no option names has refused the files of an attempt.
+fn has_default_disk_failed(
+    settings: &Arc<Settings>,
+    tried: &Result<(Vec<Prepared>, NewArena), StartError>,
+) -> bool {
+    let cause = match tried {
+        Ok((branches, made)) => {
+            let of_rings = made.failure.as_ref().filter(|_| {
+                let slot_dirs = SlotDirs::of(settings);
+                slot_dirs.is_on_default_disk() && slot_dirs.ring == slot_dirs.spool
+            });
+            let of_spools = || branches.iter().find_map(Prepared::default_disk_failure);
+            of_rings.map(io::Error::to_string).or_else(of_spools)
+        }
+        Err(error @ (StartError::Slot(_) | StartError::Spool(_))) => {
+            let mut destinations = settings.each_destination().iter();
+            destinations.any(|it| SlotDirs::of(it).is_on_default_disk()).then(|| error.to_string())
+        }
+        Err(_) => None,
+    };
+    cause.is_some_and(|cause| !descriptor::is_exhaustion(&cause))
 }
 
 /// Decides what moves to shared memory, after the arena has failed for this `cause`.

@@ -18,14 +18,16 @@ use crate::primitives::plural::counted;
 use crate::primitives::sort;
 use crate::primitives::warning::{REBOOT_ERASES, Warning, WarningKind};
 use crate::storage::slots::{
-    self, COUNTED_BYTES_MAX, Contents, ForeignBacklog, FoundSlot, Owners, Program, Scan, SlotDirs,
-    claim, erased, fallback, pointers,
+    self, Base, COUNTED_BYTES_MAX, Contents, ForeignBacklog, FoundSlot, Owners, Program, Scan,
+    SlotDirs, claim, erased,
 };
 use crate::sys::fs::file;
 use crate::sys::process::fork;
 use crate::sys::process::per_process::PerProcess;
 use crate::sys::signal::signal_handlers;
 use crate::sys::sync::mutex::Mutex;
+
+pub(crate) use crate::storage::slots::former_roots;
 
 /// The most orphans whose records are counted for one warning.
 const COUNTED_SLOTS_MAX: usize = 64;
@@ -44,37 +46,10 @@ const MISSING_VOLUME: &str = "volume";
 /// must not wait for that disk. Turns the backlogs that a reboot has erased into empty orphans, and
 /// returns the [`former_roots`].
 pub(crate) fn at_open(settings: &Settings) -> Vec<PathBuf> {
-    if uses_pointers(settings) {
-        erased::restore(&settings.service.name, &ring_roots(settings));
+    if slots::has_server(settings) {
+        erased::restore(&settings.service.name, &Base::of(settings).ring_roots());
     }
     former_roots(settings)
-}
-
-/// Returns the spool roots of earlier runs. After a reboot, nothing else leads to them.
-pub(crate) fn former_roots(settings: &Settings) -> Vec<PathBuf> {
-    let mut roots = Vec::from_iter(settings.has_rings_in_state_dir().then(slots::default_root));
-    if !uses_pointers(settings) {
-        return roots;
-    }
-
-    let name = &settings.service.name;
-    roots.extend(pointers::spool_roots(name, &ring_roots(settings)));
-    if settings.has_rings_in_state_dir() {
-        // A new container has no pointers, but its volume may have been `spool.dir`'s parent.
-        roots.extend(slots::roots_below(&ring_root(settings), name));
-    }
-    roots
-}
-
-/// Returns where earlier runs may have had their rings. With `state.dir`, that includes those that
-/// could not use it, and those before it was set.
-fn ring_roots(settings: &Settings) -> Vec<PathBuf> {
-    let own = ring_root(settings);
-    if !settings.has_rings_in_state_dir() {
-        return vec![own];
-    }
-    let default = slots::default_root();
-    vec![default.join(fallback::name_of(&own)), default, own]
 }
 
 /// Returns the warnings about this client's records that belong to other users, unless this process
@@ -137,8 +112,8 @@ pub(in crate::pipeline) fn unread_backlog(settings: &Settings) -> Option<Warning
     }
 
     let bound = if is_exact { "" } else { "at least " };
-    let risk = if settings.spool.dir.is_none() { REBOOT_ERASES } else { "" };
     let slot_dirs = SlotDirs::of(settings);
+    let risk = if slot_dirs.is_volatile() { REBOOT_ERASES } else { "" };
     let message = format!(
         "left {bound}{} of earlier runs in the spool: the time to recover them has run out; to \
          wait longer, raise close.deadline{risk}; {}",
@@ -229,7 +204,9 @@ struct Survey<'a> {
     scan: &'a Scan,
     /// `None` if the client has a `name`.
     program: Option<Program>,
-    /// The ring root, and then the spool roots.
+    /// The roots that every destination searches.
+    base_roots: Vec<PathBuf>,
+    /// Those, and then the other spool roots.
     roots: Vec<PathBuf>,
     /// The slots of running processes too, which are described only if an orphan is left.
     all: OnceCell<Vec<FoundSlot>>,
@@ -238,12 +215,13 @@ struct Survey<'a> {
 impl<'a> Survey<'a> {
     fn new(settings: &'a Settings, former_roots: &[PathBuf], scan: &'a Scan) -> Self {
         let service = &*settings.service;
-        let mut roots = vec![ring_root(settings)];
+        let base_roots = Base::of(settings).roots();
+        let mut roots = base_roots.clone();
         roots.extend(service.members.iter().filter_map(|member| member.spool_dir.clone()));
         roots.extend_from_slice(former_roots);
 
         let program = Program::of_client(settings);
-        Self { settings, service, scan, program, roots, all: OnceCell::new() }
+        Self { settings, service, scan, program, base_roots, roots, all: OnceCell::new() }
     }
 
     fn search(&self, owners: Owners) -> Vec<FoundSlot> {
@@ -333,8 +311,10 @@ impl<'a> Survey<'a> {
             warnings.push(Warning { kind: WarningKind::Dropped, count: 0, message });
         }
 
-        // The default directory has no rings of another boot, so most starts map no arena here.
-        let mut stale = Vec::from_iter(ours.filter(|_| self.settings.ring.dir.is_some()));
+        // Shared memory has no rings of another boot, so most starts map no arena here.
+        let may_be_stale =
+            |it: &&FoundSlot| self.settings.ring.dir.is_some() || it.notes.is_persistent;
+        let mut stale = Vec::from_iter(ours.filter(may_be_stale));
         stale.retain(|slot| slot.has_rings_of_another_boot());
         if !stale.is_empty() && is_wanted(WarningKind::Dropped, &stale) {
             let message = advice::rings_of_another_boot(&self.service.name);
@@ -360,11 +340,8 @@ impl<'a> Survey<'a> {
 
     fn is_left_behind(&self, slot: &FoundSlot) -> bool {
         let root = slot.spool_root();
-        let ring = &self.roots[0];
-        let is_fallback = self.settings.has_rings_in_state_dir() && root == fallback::root_of(ring);
         let is_searched = |member: &Member| {
-            let is_configured = root == ring || member.spool_dir.as_deref() == Some(root);
-            is_configured || (is_fallback && member.name == slot.name)
+            self.base_roots.iter().any(|it| it == root) || member.spool_dir.as_deref() == Some(root)
         };
         let is_adopted = claim::recipient(slot, self.service).is_some_and(is_searched)
             && !self.is_of_another_program(slot);
@@ -454,16 +431,6 @@ fn count_records(backlog: &[&FoundSlot], budget_bytes: &mut u64) -> (u64, bool) 
 /// Only such a directory can have several users.
 fn has_configured_dirs(settings: &Settings) -> bool {
     settings.ring.dir.is_some() || settings.service.members.iter().any(|it| it.spool_dir.is_some())
-}
-
-/// Returns false for a client that has only local outputs. It starts faster without `/var/tmp`.
-fn uses_pointers(settings: &Settings) -> bool {
-    let members = &settings.service.members;
-    !settings.client.is_in_memory && members.iter().any(|it| !it.adopter.destination().is_local())
-}
-
-fn ring_root(settings: &Settings) -> PathBuf {
-    SlotDirs::new(slots::ring_dir_of(settings), None, "").ring
 }
 
 #[cfg(test)]

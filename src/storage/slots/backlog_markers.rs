@@ -10,9 +10,10 @@
 //! shows that a backlog was erased, as by a reboot. It is then restored as an empty slot, for which
 //! warnings, tools and adoption work as for any other.
 //!
-//! A slot gets one if it has no `spool.dir` and has a backlog for a server. It is written when no
-//! server is reachable, when a record has waited for the sender's `BACKLOG_LAG`, or when a close
-//! leaves the slot, and updated at most once a second. Only the first write of a backlog is synced.
+//! A slot gets one if it has a backlog for a server, in a spool beside its rings in shared memory
+//! or `ring.dir`. It is written when no server is reachable, when a record has waited for the
+//! sender's `BACKLOG_LAG`, or when a close leaves the slot, and updated at most once a second. Only
+//! the first write of a backlog is synced.
 //! If its owner has changed users, it is emptied instead of removed. A user's markers have the same
 //! limit as its pointers: the oldest give way, but [`KEPT_PER_CLIENT`] of each client last.
 //!
@@ -31,7 +32,7 @@ use crate::config::Destination;
 use crate::primitives::ids::InstanceId;
 use crate::storage::slots::files::read_bounded;
 use crate::storage::slots::notes::{Notes, names};
-use crate::storage::slots::{notes, pointers};
+use crate::storage::slots::{notes, pointers, private_root};
 use crate::sys::fs::descriptor::Descriptor;
 use crate::sys::fs::file;
 use crate::sys::time::uptime;
@@ -106,7 +107,7 @@ impl BacklogMarker {
         }
 
         let dir = own_dir();
-        file::create_private_directory(&pointers::own_dir())?;
+        private_root::create(&pointers::own_dir())?;
         file::create_private_directory(&dir)?;
         if !self.path.exists() {
             make_room(&dir);

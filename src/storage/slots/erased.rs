@@ -8,8 +8,7 @@ use crate::primitives::ids::InstanceId;
 use crate::storage::slots::backlog_markers::{may_have_owner, own_dir};
 use crate::storage::slots::files::{NO_OWNER, application_dir, is_gone, read_names};
 use crate::storage::slots::notes::Notes;
-use crate::storage::slots::{FoundSlot, Owner, Slot, pointers};
-use crate::sys::fs::file;
+use crate::storage::slots::{FoundSlot, Owner, Slot, pointers, private_root};
 
 /// A slot of which only the backlog marker is left.
 #[derive(Clone)]
@@ -51,8 +50,8 @@ impl Erased {
     /// Creates the slot again, as an orphan without records.
     pub(crate) fn restore(&self) -> io::Result<()> {
         // Anybody can create these directories, and a backlog marker names a path and a server.
-        for dir in self.marker.ancestors().skip(1).take(2) {
-            file::check_private_directory(dir)?;
+        if !self.marker.ancestors().skip(1).take(2).all(private_root::is_private) {
+            return Err(io::ErrorKind::PermissionDenied.into());
         }
 
         let found = self.slot.clone();
@@ -107,6 +106,7 @@ mod tests {
 
     use super::*;
     use crate::storage::slots::find;
+    use crate::sys::fs::file;
 
     const INSTANCE: InstanceId = InstanceId([0xab; 16]);
 

@@ -19,12 +19,8 @@ const PREFIX: &str = "@fallback-";
 
 /// Returns the root directory that takes the place of `state_dir`.
 pub(crate) fn root_of(state_dir: &Path) -> PathBuf {
-    default_root().join(name_of(state_dir))
-}
-
-/// Returns its name in the default root, for a caller that has looked that up already.
-pub(crate) fn name_of(state_dir: &Path) -> String {
-    format!("{PREFIX}{:08x}", crc32c(normalized(state_dir).as_os_str().as_encoded_bytes()))
+    let checksum = crc32c(normalized(state_dir).as_os_str().as_encoded_bytes());
+    default_root().join(format!("{PREFIX}{checksum:08x}"))
 }
 
 /// Lists the fallback roots in `root`. Only a user's default root has any.

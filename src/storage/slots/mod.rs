@@ -10,8 +10,9 @@
 //! <spool root>/<name>/@slots/<instance>/  lock  destination  slot  and the spool's files
 //! ```
 //!
-//! The ring directory and the spool directory are the same unless `spool.dir` is set. `@slots`
-//! hides them from the first release, which takes over every slot directly under `<name>`.
+//! The two roots may be the same. Unless options name them, a [`Place`] does, and [`Base`] lists
+//! those of other runs. `@slots` hides the slots from the first release, which takes over every
+//! slot directly under `<name>`.
 //!
 //! A slot's owner holds a POSIX record lock, which ends with the process and is not inherited by
 //! children. That lock does not exclude a second copy of the library in the same process, so the
@@ -32,8 +33,10 @@ use std::path::{Path, PathBuf};
 use thiserror::Error;
 
 mod backlog_markers;
+mod base;
 mod cleanup;
 pub(crate) mod control;
+mod environment;
 pub(crate) mod erased;
 pub(crate) mod fallback;
 mod files;
@@ -42,7 +45,9 @@ mod listing;
 mod location;
 mod loss_files;
 mod notes;
+mod place;
 pub(crate) mod pointers;
+mod private_root;
 pub(crate) mod program;
 mod roots;
 mod scan_throttle;
@@ -53,6 +58,7 @@ mod stats_file;
 pub(crate) mod volume;
 mod workers;
 
+pub(crate) use base::{Base, former_roots, has_server};
 pub(crate) use inventory::contents::{COUNTED_BYTES_MAX, Contents};
 #[cfg(feature = "cli")]
 pub(crate) use inventory::foreign::find_unreadable;
@@ -64,10 +70,11 @@ pub(crate) use inventory::tests::assumed as assumed_inventory;
 pub(crate) use inventory::{Entry, Inventory, Scan, claim};
 pub(crate) use location::Location;
 pub(crate) use loss_files::FIRST_REPORTED_SUBJECT;
+pub(crate) use place::{Place, give_up_disk};
 pub(crate) use program::Program;
 pub(crate) use roots::{
     arenas_beside, check_chosen, check_usable, default_root, grown_arena_bytes, is_abandoned,
-    ring_dir_of, root_above, roots_below, with_usable_spool_dir,
+    ring_dir_of, root_above, with_usable_spool_dir,
 };
 pub(crate) use scan_throttle::{ScanThrottle, claim_warning};
 pub(crate) use slot::{Slot, is_made};

@@ -17,6 +17,7 @@ use std::time::{Duration, SystemTime};
 use crate::primitives::ids::Moment;
 use crate::primitives::{checksum, sort};
 use crate::storage::slots::files::read_names;
+use crate::storage::slots::private_root;
 use crate::sys::fs::file;
 use crate::sys::fs::owner::DEFAULT_DIR_PREFIX;
 
@@ -29,7 +30,7 @@ const KEPT_MAX: usize = POINTERS_MAX * 3 / 4;
 /// How often a running client touches its pointer. Systems remove old files from [`PARENT`].
 const REFRESH_INTERVAL: Duration = Duration::from_secs(24 * 3600);
 
-/// Returns the directory of this user's pointers.
+/// Returns the directory of this user's pointers, which is also its default root on a disk.
 pub(crate) fn own_dir() -> PathBuf {
     Path::new(PARENT).join(format!("{DEFAULT_DIR_PREFIX}-{}", file::effective_user()))
 }
@@ -55,7 +56,7 @@ impl Pointer {
         let start = name_start(&self.name, &self.ring);
         let path = dir.join(format!("{start}{:08x}", checksum::crc32c(text.as_bytes())));
 
-        file::create_private_directory(dir)?;
+        private_root::create(dir)?;
         let is_new = !path.exists();
         if is_new {
             make_room(dir, &mut leads_to_content);
@@ -84,7 +85,7 @@ pub(crate) fn spool_roots(name: &str, rings: &[PathBuf]) -> Vec<PathBuf> {
     let dir = own_dir();
     let paths = paths_of(&dir, name, rings);
     // Anybody can create the directory, and its files lead to commands that users are told to run.
-    if paths.is_empty() || file::check_private_directory(&dir).is_err() {
+    if paths.is_empty() || !private_root::is_private(&dir) {
         return Vec::new();
     }
     let pointers = paths.iter().filter_map(|path| Pointer::read(path));

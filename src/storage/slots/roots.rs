@@ -30,7 +30,7 @@ pub(crate) fn ring_dir_of(settings: &Settings) -> Option<&Path> {
 }
 
 /// Returns `settings` without a `spool.dir` to which the process has lost access by changing its
-/// user, and with a warning of that. A spool beside the rings at least outlasts the process.
+/// user, and with a warning of that. The default directory takes its place.
 pub(crate) fn with_usable_spool_dir(settings: Arc<Settings>) -> Arc<Settings> {
     let denied = settings.spool.dir.as_deref().filter(|dir| is_denied_to_new_user(dir, &settings));
     let Some(denied) = denied else { return settings };
@@ -44,7 +44,7 @@ pub(crate) fn with_usable_spool_dir(settings: Arc<Settings>) -> Arc<Settings> {
     }
 
     usable.client.config_warnings.push(format!(
-        "user {} may not write to {}={}, so a reboot would lose waiting records; make that \
+        "user {} may not write to {}={}, so records wait in the default directory; make that \
          user its owner",
         file::effective_user(),
         settings.option_for(Some(denied), "spool.dir"),
@@ -152,7 +152,7 @@ pub(crate) fn grown_arena_bytes(slot: &Path) -> Option<u64> {
 }
 
 /// Returns the subdirectories of `dir` that are spool roots of the application `name`.
-pub(crate) fn roots_below(dir: &Path, name: &str) -> Vec<PathBuf> {
+pub(super) fn roots_below(dir: &Path, name: &str) -> Vec<PathBuf> {
     let entries = fs::read_dir(dir).into_iter().flatten().flatten().take(SEARCHED_ENTRIES_MAX);
     let paths = entries.map(|entry| entry.path());
     paths.filter(|root| root.join(name).join(SLOTS_DIR).is_dir()).collect()
@@ -170,8 +170,8 @@ pub(crate) fn root_above(dir: &Path) -> Option<&Path> {
     dir.ancestors().nth(levels + 1).filter(|_root| is_inside)
 }
 
-/// Returns the root directory for slots that is used if `ring.dir` is not set. It is a per-user
-/// directory in `/dev/shm` if that is a tmpfs, and otherwise in the temporary directory.
+/// Returns the default root directory in shared memory. It is a per-user directory in `/dev/shm` if
+/// that is a tmpfs, and otherwise in the temporary directory.
 pub(crate) fn default_root() -> PathBuf {
     let shared_memory = Path::new("/dev/shm");
     let is_tmpfs = FileSystem::of(shared_memory).is_ok_and(|system| system.is_tmpfs());

@@ -8,16 +8,19 @@ use std::sync::Arc;
 
 use crate::config::{Adopter, Destination, Settings, writer_settings};
 use crate::primitives::ids::InstanceId;
+use crate::storage::slots::base::absolute;
 use crate::storage::slots::control::CONTROL_FILE;
 use crate::storage::slots::files::{SLOT_FILE, application_dir, sync_destination};
 use crate::storage::slots::inventory::{Entry, Inventory, Scan, Searcher};
 use crate::storage::slots::location::Location;
 use crate::storage::slots::notes::{Notes, write_slot_file};
 use crate::storage::slots::pointers::{Pointer, PointerWriter};
-use crate::storage::slots::roots::{default_root, ring_dir_of};
+use crate::storage::slots::roots::default_root;
 use crate::storage::slots::slot::random_instance;
 use crate::storage::slots::workers::{self, NumberLock};
-use crate::storage::slots::{Program, Slot, SlotError, StatsFileWriter, fallback};
+use crate::storage::slots::{
+    Base, Place, Program, Slot, SlotError, StatsFileWriter, fallback, pointers,
+};
 use crate::sys::faults::{Point, crash_point};
 use crate::sys::fs::file;
 use crate::sys::fs::lock::SlotLock;
@@ -40,10 +43,13 @@ pub(crate) enum Fallback {
 /// The directories that hold the slots of one application name.
 #[derive(Clone, Debug)]
 pub(crate) struct SlotDirs {
-    /// The root directory for arenas, which is on tmpfs unless `ring.dir` says otherwise.
+    /// The root directory for arenas.
     pub ring: PathBuf,
-    /// The root directory for spools, which is the same as `ring` unless `spool.dir` is set.
+    /// The root directory for spools, which may be the same as `ring`.
     pub spool: PathBuf,
+    /// The place that was chosen for the spool. `None` if an option has decided, or if the client
+    /// has no server.
+    pub place: Option<Place>,
     /// The application's name, which is also the name of its directory below each root.
     pub name: String,
     /// Determines which orphans the client may adopt.
@@ -54,8 +60,7 @@ pub(crate) struct SlotDirs {
     notes: Notes,
     /// The client's other names that have slots for this destination's server.
     former_names: Vec<String>,
-    /// The pairs of a ring root and a spool root that a [`Fallback`], or the lack of one, may have
-    /// given to other runs. Empty without `state.dir`.
+    /// The pairs of a ring root and a spool root that other runs may have had.
     alternatives: Vec<(PathBuf, PathBuf)>,
     /// Whether new slots belong to `logdrive doctor`.
     is_of_doctor: bool,
@@ -66,13 +71,12 @@ impl SlotDirs {
     /// which defaults to a per-user directory, normally in `/dev/shm`. Spools go under `spool_dir`,
     /// which defaults to the same directory as the arenas.
     pub(crate) fn new(ring_dir: Option<&Path>, spool_dir: Option<&Path>, name: &str) -> Self {
-        // The host may change its working directory later, so paths are made absolute if possible.
-        let absolute = |dir: &Path| std::path::absolute(dir).unwrap_or_else(|_| dir.to_owned());
         let ring = ring_dir.map_or_else(default_root, absolute);
         let spool = spool_dir.map_or_else(|| ring.clone(), absolute);
         Self {
             ring,
             spool,
+            place: None,
             name: name.to_owned(),
             searcher: Searcher { name: name.to_owned(), ..Searcher::default() },
             client: None,
@@ -85,9 +89,8 @@ impl SlotDirs {
 
     /// Returns the directories of a client with `settings`.
     pub(crate) fn of(settings: &Settings) -> Self {
-        let spool_dir = settings.spool.dir.as_deref();
-        let ring_dir = ring_dir_of(settings);
-        let mut slot_dirs = Self::new(ring_dir, spool_dir, &settings.client.name);
+        let base = Base::of(settings);
+        let mut slot_dirs = Self::on(&base, settings);
         slot_dirs.client = settings.role.as_ref().map(|role| role.client.clone());
         slot_dirs.is_of_doctor = settings.client.behaviour.is_hidden_from_tools;
 
@@ -99,21 +102,60 @@ impl SlotDirs {
         slot_dirs.notes.program = slot_dirs.searcher.program.clone();
         slot_dirs.notes.settings = Some(writer_settings::encode(settings));
         slot_dirs.notes.has_open_rings = true;
-        slot_dirs.notes.is_persistent =
-            settings.has_rings_in_state_dir() && spool_dir == Some(&slot_dirs.ring);
         slot_dirs.notes.rereads_input = settings.client.behaviour.rereads_input;
         slot_dirs.notes.reads_pipes = settings.client.behaviour.reads_pipes;
-
-        if settings.has_rings_in_state_dir() && ring_dir.is_some() {
-            let SlotDirs { ring, spool, alternatives, .. } = &mut slot_dirs;
-            let default = default_root();
-            let fallback = default.join(fallback::name_of(ring));
-            // The runs before `state.dir`, and the fallbacks of 0.2.5, had rings in the last one.
-            let rings = [ring.clone(), fallback.clone(), default];
-            alternatives.extend(rings.map(|ring| (ring, spool.clone())));
-            alternatives.extend([ring.clone(), fallback].map(|root| (root.clone(), root)));
-        }
         slot_dirs.of_destination(settings)
+    }
+
+    /// Returns only the roots of a client with `settings` and this `base`.
+    fn on(base: &Base, settings: &Settings) -> Self {
+        let spool_dir = settings.spool.dir.as_deref();
+        // The place comes first, because choosing it creates a root.
+        let place = (*base == Base::Default && spool_dir.is_none()).then(Place::current);
+        let roots = base.roots();
+        let mut slot_dirs = Self::new(Some(&roots[0]), spool_dir, &settings.client.name);
+
+        if let Base::StateDir(_) = base {
+            let spool = &slot_dirs.spool;
+            let apart = base.ring_roots().into_iter().map(|ring| (ring, spool.clone()));
+            let together = roots.into_iter().map(|root| (root.clone(), root));
+            slot_dirs.alternatives = apart.chain(together).collect();
+            slot_dirs.notes.is_persistent = slot_dirs.ring == slot_dirs.spool;
+        } else {
+            let ring = &slot_dirs.ring;
+            slot_dirs.alternatives = roots.into_iter().map(|root| (ring.clone(), root)).collect();
+        }
+
+        if let Some(place) = place {
+            slot_dirs.move_to(place, settings);
+        }
+        slot_dirs
+    }
+
+    /// Moves to the disk what `place` has there.
+    fn move_to(&mut self, place: Place, settings: &Settings) {
+        self.place = Some(place);
+        let Some(disk) = place.disk_root() else { return };
+
+        // All destinations share the rings, which one `spool.dir` keeps in shared memory.
+        let has_spool_dir = settings.service.members.iter().any(|it| it.spool_dir.is_some());
+        if place == Place::Container && !has_spool_dir {
+            self.ring.clone_from(&disk);
+            self.spool = disk;
+            self.notes.is_persistent = true;
+        } else if settings.local.place.is_none() {
+            self.spool = disk;
+        }
+    }
+
+    /// Returns whether the spool is on a disk that no option has named.
+    pub(crate) fn is_on_default_disk(&self) -> bool {
+        self.place.and_then(Place::disk_root).is_some_and(|root| root == self.spool)
+    }
+
+    /// Returns whether the spool is only where the rings are, which a reboot erases.
+    pub(crate) fn is_volatile(&self) -> bool {
+        self.ring == self.spool && !self.notes.is_persistent
     }
 
     /// Has new slots use shared memory for what `fallback` names.
@@ -147,17 +189,15 @@ impl SlotDirs {
     /// before it moved here. Their processes may still be running.
     pub(crate) fn with_former_names(mut self, scan: &Scan) -> Self {
         let Some(service) = &self.searcher.service else { return self };
-        let mut names = scan.names(&self.spool, Some(&service.name));
-        if self.ring != self.spool {
-            names.extend(scan.names(&self.ring, Some(&service.name)));
-        }
+        let roots = self.roots();
+        let names = roots.iter().flat_map(|(_, spool)| scan.names(spool, Some(&service.name)));
 
         for name in names {
             if name == self.name || self.former_names.contains(&name) {
                 continue;
             }
-            let roots = [&self.spool, &self.ring];
-            let there = Vec::from(roots.map(|root| Location::new(&self.ring, root, &name)));
+            let at = |(ring, spool): &(PathBuf, PathBuf)| Location::new(ring, spool, &name);
+            let there = roots.iter().map(at).collect();
             if Inventory::of_spools(&self.searcher, there, scan).has_ours() {
                 self.former_names.push(name);
             }
@@ -170,22 +210,27 @@ impl SlotDirs {
         Location::new(&self.ring, &self.spool, &self.name)
     }
 
-    /// Returns all locations to search for orphans, beginning with [`SlotDirs::location`].
-    ///
-    /// If `spool.dir` is set, the root directory for arenas (`ring.dir`) is searched too. It holds
-    /// the spools of processes that ran without `spool.dir` or found the disk full. The locations
-    /// of each [former name](Self::with_former_names) follow. With `state.dir`, so does the
-    /// directory to which a run may have fallen back.
-    pub(crate) fn locations(&self) -> Vec<Location> {
-        let mut roots = vec![(&self.ring, &self.spool)];
+    /// Returns the pairs of a ring root and a spool root to search, beginning with our own.
+    fn roots(&self) -> Vec<(PathBuf, PathBuf)> {
+        let own = [(&self.ring, &self.spool), (&self.ring, &self.ring)];
         let alternatives = self.alternatives.iter().map(|(ring, spool)| (ring, spool));
-        for (ring, spool) in std::iter::once((&self.ring, &self.ring)).chain(alternatives) {
+
+        let mut roots = Vec::<(PathBuf, PathBuf)>::new();
+        for (ring, spool) in own.into_iter().chain(alternatives) {
             // Slots are listed by their spools, and each must appear once.
-            if roots.iter().all(|(_, known)| *known != spool) {
-                roots.push((ring, spool));
+            if roots.iter().all(|(_, known)| known != spool) {
+                roots.push((ring.clone(), spool.clone()));
             }
         }
+        roots
+    }
 
+    /// Returns all locations to search for orphans, beginning with [`SlotDirs::location`].
+    ///
+    /// The [roots of its base](Base::roots) follow, and then the locations of each [former
+    /// name](Self::with_former_names).
+    pub(crate) fn locations(&self) -> Vec<Location> {
+        let roots = self.roots();
         let mut locations = Vec::new();
         for name in std::iter::once(&self.name).chain(&self.former_names) {
             for (ring, spool) in &roots {
@@ -195,12 +240,17 @@ impl SlotDirs {
         locations
     }
 
+    /// Returns another root for the records of an orphan at `location`, whose own may be full.
+    pub(crate) fn other_root(&self, location: &Location) -> Option<&PathBuf> {
+        [&self.ring, &self.spool].into_iter().find(|root| **root != location.spool)
+    }
+
     /// Returns the directories for a slot that takes over the arena of an orphan at `location`.
-    /// `changes_root` puts its spool under the other one of `spool.dir` and `ring.dir`.
+    /// `changes_root` puts its spool under the [other root](Self::other_root).
     pub(crate) fn for_rings_at(&self, location: &Location, changes_root: bool) -> Self {
-        let other_root = if location.spool == self.ring { &self.spool } else { &self.ring };
+        let other_root = self.other_root(location).filter(|_| changes_root);
         let mut there = self.clone();
-        there.spool.clone_from(if changes_root { other_root } else { &location.spool });
+        there.spool.clone_from(other_root.unwrap_or(&location.spool));
 
         if location.name != self.name {
             let service = self.searcher.service.as_ref().map(|service| service.name.clone());
@@ -433,8 +483,8 @@ impl SlotDirs {
 
     /// Returns a writer of the pointer to the spool root, if that needs one.
     pub(crate) fn pointer_writer(&self) -> Option<PointerWriter> {
-        // A default spool is beside the rings, where tools look anyway.
-        if self.ring == self.spool && !self.notes.is_persistent {
+        // Tools look beside the rings and in the directory of the pointers anyway.
+        if self.is_volatile() || self.spool == pointers::own_dir() {
             return None;
         }
 

@@ -473,7 +473,7 @@ fn check_crash_safety(findings: &mut Findings, settings: &Settings, problems: &[
 /// Reports what a new connection cannot show, such as another topic that is blocked.
 fn check_processes(findings: &mut Findings, settings: &Settings, has_url: bool) {
     if has_url {
-        for warning in survey::warnings(settings, &survey::former_roots(settings)) {
+        for warning in survey::warnings(settings, &slots::former_roots(settings)) {
             findings.note(warning.message);
         }
     } else {
