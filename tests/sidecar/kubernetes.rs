@@ -107,12 +107,22 @@ fn the_log_of_an_unknown_pod_waits_while_a_silent_watch_is_replaced() {
 }
 
 #[test]
-fn a_server_that_does_not_answer_stops_no_line() {
+fn an_opt_out_holds_through_an_outage_of_the_server() {
     let (mut host, server, metrics) = start(process_loopback_ip());
-    let _unanswered = server.request("Bearer first");
-    assert_eq!(host.pod_attributes("shop_web_1", "one")["node"], "node-1");
-    assert_eq!(metrics.sum("kubernetes_unknown_pod_records_total"), 1);
+    host.write_pod_log("shop_web_1", "private");
+    host.write_pod_log("shop_web_2", "public");
+
+    // Longer than the five seconds for which a pod waits if the server answers.
+    server.request("Bearer first").throttle(7);
+    let list = server.request("Bearer first");
+    assert_eq!(metrics.sum("records_accepted"), 0);
     assert_eq!(metrics.unready(), None);
+
+    let mut private = pod("1", "private");
+    private["metadata"]["annotations"] = json!({"logdrive.io/exclude": "true"});
+    list.list(&[private, pod("2", "web")]);
+    assert_eq!(host.record("public")["attributes"][APP], "web");
+    wait::until("the line is filtered", || metrics.sum("records_filtered_total") == 1);
     host.stop();
 }
 
@@ -130,6 +140,7 @@ fn the_log_of_the_previous_sidecar_gets_no_warning_unless_the_node_has_no_pods()
         let mut successor = command(&host, &server, "node-1");
         host.sidecar = Some(successor.stderr(Stdio::piped()).spawn().unwrap());
         let _watch = server.list_and_watch(&pods);
+        let _refreshed = server.list_at_and_watch("7", &pods);
         host.record("last words");
 
         host.signal("-TERM");

@@ -160,7 +160,7 @@ fn a_sidecar_that_has_never_seen_the_pods_reports_its_absence() {
     let mut command = command(&node.host, &node.server, "node-1");
     node.host.sidecar = Some(command.arg(LONG_GRACE).spawn().unwrap());
     let _unanswered = node.server.request("Bearer first");
-    node.host.pod_attributes("shop_web_1", "first");
+    node.host.write_pod_log("shop_web_1", "first");
 
     node.host.signal("-TERM");
     node.assert_exit(true);

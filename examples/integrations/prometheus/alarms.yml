@@ -124,7 +124,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} cannot watch pods, so new ones get no metadata or opt-out"
+          summary: "{{ $labels.instance }} cannot watch pods, so the logs of new ones wait"
           runbook_url: docs/sidecar.md#pod-metadata
       - alert: LogRecordsLate
         expr: logdrive_oldest_record_age_seconds > 300

@@ -354,7 +354,7 @@ tests:
         exp_alerts:
           - exp_labels: {instance: node1, severity: warning}
             exp_annotations:
-              summary: "node1 cannot watch pods, so new ones get no metadata or opt-out"
+              summary: "node1 cannot watch pods, so the logs of new ones wait"
               runbook_url: docs/sidecar.md#pod-metadata
       - eval_time: 11m
         alertname: LogFilesPossiblyUnread

@@ -160,11 +160,12 @@ fn the_charts_sidecar_follows_its_pods_through_an_outage_and_a_token_rotation() 
     cluster.kill_server();
     wait::until("the outage shows", || metrics.sum("kubernetes_up") == 0);
     assert_eq!(host.pod_attributes(&successor, "outage")[APP], "third");
-    assert_eq!(host.pod_attributes("default_unknown_1", "unknown")["node"], "node-1");
+    host.write_pod_log("default_unknown_1", "unknown");
     assert_eq!(metrics.unready(), None);
     cluster.start_server();
     cluster.run("kubectl label pod web --overwrite app=fourth");
     host.await_pod_attribute(&successor, APP, "fourth");
+    assert_eq!(host.record("unknown")["attributes"]["node"], "node-1");
 
     let mut private = pod("node-1", "private");
     private["metadata"]["annotations"]["logdrive.io/exclude"] = "true".into();

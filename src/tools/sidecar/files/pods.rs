@@ -1,7 +1,8 @@
 //! Finds the pod of each followed file, and decides how long its lines wait for the pod's metadata.
 //!
 //! A log can appear before the API server's event for its pod. The lines of an unknown pod
-//! therefore stay in their file for up to [`WAIT_MAX`], once per pod. Other files are not delayed.
+//! therefore stay in their file for [`WAIT_TIME`], once per pod. The pod may have opted out, so they
+//! also stay until the server has answered a new list without it. Other files are not delayed.
 //!
 //! An opt-out is saved with the checkpoints, and applies while the pod is unknown after a restart.
 
@@ -13,9 +14,9 @@ use crate::primitives::ids::Moment;
 use crate::tools::sidecar::files::parse::pod;
 use crate::tools::sidecar::files::symlinks;
 use crate::tools::sidecar::files::table::{Generation, Table};
-use crate::tools::sidecar::kubernetes::{PodCache, PodKey, PodMetadata};
+use crate::tools::sidecar::kubernetes::{PodCache, PodKey, PodMetadata, Refresh};
 
-const WAIT_MAX: Duration = Duration::from_secs(5);
+const WAIT_TIME: Duration = Duration::from_secs(5);
 /// If a pod is unknown for this long, the watch may be dead, so the pods are listed again.
 const REFRESH_DELAY: Duration = Duration::from_secs(1);
 
@@ -23,10 +24,18 @@ pub(super) enum Lookup {
     /// The file is no pod's log, or pod metadata is disabled.
     NoPod,
     Found(Arc<PodMetadata>),
-    /// The metadata may arrive soon.
+    /// The metadata may still arrive.
     Pending,
-    /// The metadata has not arrived in time.
+    /// The API server does not know the pod.
     Missing,
+}
+
+/// How long the lines of an unknown pod wait.
+#[derive(Clone, Copy)]
+pub(super) enum Patience {
+    Usual,
+    /// Only for the server's answer, because no later run may be able to read them.
+    Short,
 }
 
 pub(super) struct FilePods {
@@ -39,7 +48,7 @@ pub(super) struct FilePods {
 
 struct Wait {
     since: Moment,
-    has_refreshed: bool,
+    refresh: Option<Refresh>,
 }
 
 impl FilePods {
@@ -94,19 +103,34 @@ impl FilePods {
     }
 
     /// Looks up the pod of generation `number`, which is about to be read.
-    pub(super) fn look_up(&mut self, number: u32, cache: &PodCache, now: Moment) -> Lookup {
+    pub(super) fn look_up(
+        &mut self,
+        number: u32,
+        cache: &PodCache,
+        patience: Patience,
+        now: Moment,
+    ) -> Lookup {
         let Some(Some(key)) = self.keys.get(&number) else { return Lookup::NoPod };
         if let Some(metadata) = cache.get(key) {
             return Lookup::Found(metadata);
         }
 
-        let wait =
-            self.waits.entry(key.clone()).or_insert(Wait { since: now, has_refreshed: false });
+        let (refresh_delay, wait_time) = match patience {
+            Patience::Usual => (REFRESH_DELAY, WAIT_TIME),
+            Patience::Short => (Duration::ZERO, Duration::ZERO),
+        };
+        let wait = self.waits.entry(key.clone()).or_insert(Wait { since: now, refresh: None });
         let waited = now.since(wait.since);
-        if waited >= REFRESH_DELAY && !wait.has_refreshed {
-            wait.has_refreshed = true;
-            cache.request_refresh();
+        if waited < refresh_delay {
+            return Lookup::Pending;
         }
-        if waited < WAIT_MAX { Lookup::Pending } else { Lookup::Missing }
+
+        let refresh = *wait.refresh.get_or_insert_with(|| cache.request_refresh());
+        if waited < wait_time || !cache.has_finished(refresh) {
+            return Lookup::Pending;
+        }
+
+        // The list may have arrived since the lookup above.
+        cache.get(key).map_or(Lookup::Missing, Lookup::Found)
     }
 }

@@ -22,7 +22,7 @@ use crate::tools::sidecar::files::goals::Goals;
 use crate::tools::sidecar::files::listing::{ListedFile, Listing};
 use crate::tools::sidecar::files::notice::{FileLoss, Notice, unreadable};
 use crate::tools::sidecar::files::parse::emitter::Sink;
-use crate::tools::sidecar::files::pods::{FilePods, Lookup};
+use crate::tools::sidecar::files::pods::{FilePods, Lookup, Patience};
 use crate::tools::sidecar::files::queue::ReadQueue;
 use crate::tools::sidecar::files::reader::{ReadResult, Reader};
 use crate::tools::sidecar::files::reconcile::{TIME_SLACK, reconcile};
@@ -317,18 +317,17 @@ impl Tailer {
         sink: &mut dyn Sink,
         now: Now,
     ) -> ReadResult {
-        // A wait must not put lines at risk that no later run could read.
-        let may_wait = !known.is_deleted && self.reader.finish.is_none();
-        let lookup = self.pods.look_up(known.saved.number, &self.control.pods, now.moment);
-        let is_unknown = matches!(lookup, Lookup::Pending | Lookup::Missing);
+        let is_last_chance = known.is_deleted || self.reader.finish.is_some();
+        let patience = if is_last_chance { Patience::Short } else { Patience::Usual };
+        let lookup =
+            self.pods.look_up(known.saved.number, &self.control.pods, patience, now.moment);
+        let is_unknown = matches!(lookup, Lookup::Missing);
         let pod = match lookup {
             Lookup::NoPod => None,
             Lookup::Found(pod) => Some(pod),
-            Lookup::Pending if may_wait => return ReadResult::Deferred,
-            Lookup::Pending | Lookup::Missing if known.saved.is_excluded => {
-                Some(Arc::new(PodMetadata::excluded()))
-            }
-            Lookup::Pending | Lookup::Missing => self.control.pods.fallback(),
+            Lookup::Pending => return ReadResult::Deferred,
+            Lookup::Missing if known.saved.is_excluded => Some(Arc::new(PodMetadata::excluded())),
+            Lookup::Missing => self.control.pods.fallback(),
         };
 
         let is_excluded = pod.as_ref().is_some_and(|pod| pod.is_excluded);

@@ -18,7 +18,18 @@ const UNUSED_TIME: Duration = Duration::from_secs(60);
 #[derive(Default)]
 pub(crate) struct PodCache {
     state: Mutex<State>,
+    refreshes: Mutex<Refreshes>,
     refresh: Notify,
+}
+
+/// The number of a request to list the pods again.
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Refresh(u64);
+
+#[derive(Default)]
+struct Refreshes {
+    requested: Refresh,
+    finished: Refresh,
 }
 
 #[derive(Default)]
@@ -122,8 +133,25 @@ impl PodCache {
     }
 
     /// Asks the watcher to list the pods again.
-    pub(crate) fn request_refresh(&self) {
+    pub(crate) fn request_refresh(&self) -> Refresh {
+        let mut refreshes = self.refreshes.lock();
+        refreshes.requested.0 += 1;
         self.refresh.notify_one();
+        refreshes.requested
+    }
+
+    /// Returns the latest request, which a list that begins now answers.
+    pub(crate) fn begin_refresh(&self) -> Refresh {
+        self.refreshes.lock().requested
+    }
+
+    /// Notes that the pods of that list are inserted.
+    pub(crate) fn finish_refresh(&self, refresh: Refresh) {
+        self.refreshes.lock().finished = refresh;
+    }
+
+    pub(crate) fn has_finished(&self, refresh: Refresh) -> bool {
+        self.refreshes.lock().finished >= refresh
     }
 
     pub(super) async fn refresh_requested(&self) {

@@ -13,7 +13,7 @@ mod config;
 mod metadata;
 mod watcher;
 
-pub(crate) use cache::PodCache;
+pub(crate) use cache::{PodCache, Refresh};
 pub(crate) use config::{Kubernetes, KubernetesFlags};
 pub(crate) use metadata::{Activity, PodKey, PodMetadata};
 pub(crate) use watcher::PodWatcher;

@@ -145,6 +145,8 @@ impl Task {
         if !self.needs_list {
             return Ok(());
         }
+
+        let refresh = self.cache.begin_refresh();
         let listed = self.server.list(&self.cache.version()).await;
         // The version has expired, or the server has not reached it, as after a restore of etcd.
         if let Err(ApiError::Status {
@@ -160,6 +162,7 @@ impl Task {
             self.store(pod, false);
         }
         self.cache.set_version(list.metadata.resource_version);
+        self.cache.finish_refresh(refresh);
         self.needs_list = false;
         Ok(())
     }
@@ -219,7 +222,7 @@ impl Task {
         let cause = error.to_string();
         if self.failure.as_ref() != Some(&cause) {
             service::warn(&format!(
-                "cannot watch pods at {}, so new pods' logs get no metadata: {cause}",
+                "cannot watch pods at {}, so the logs of new pods wait: {cause}",
                 self.server.address()
             ));
         }

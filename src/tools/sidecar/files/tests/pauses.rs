@@ -231,6 +231,8 @@ fn an_opt_out_holds_after_a_restart_until_the_api_server_revokes_it() {
     let mut rig = opted_out();
     rig.append("shop_web_1/app/1.log", LINE.replace("text", "restarted"));
     restart(&mut rig, 5);
+    pod_metadata::list(&rig);
+    rig.run(2);
     assert_eq!((rig.shipped.len(), rig.control.filtered()), (2, 2));
     rig.control.pods.insert(PodKey::new("shop", "web", "1"), PodMetadata::default(), false);
     rig.append(WEB, LINE);

@@ -20,9 +20,19 @@ fn waiting() -> Rig {
     rig
 }
 
+/// Answers the requests for a list, without the unknown pod.
+pub(super) fn list(rig: &Rig) {
+    let refresh = rig.control.pods.begin_refresh();
+    rig.control.pods.finish_refresh(refresh);
+}
+
 #[test]
 fn an_unknown_pod_waits_only_once() {
     let mut rig = waiting();
+    rig.run(1);
+    list(&rig);
+    rig.run(1);
+    assert!(rig.shipped.is_empty());
     rig.run(5);
     assert_eq!(rig.shipped.len(), 1);
     rig.append(LOG, LINE);
@@ -33,18 +43,37 @@ fn an_unknown_pod_waits_only_once() {
 }
 
 #[test]
+fn an_unknown_pod_waits_as_long_as_the_server_does_not_answer() {
+    let mut rig = waiting();
+    rig.run(600);
+    assert!(rig.shipped.is_empty());
+
+    rig.control.pods.insert(PodKey::new("shop", "web", "1"), PodMetadata::excluded(), false);
+    rig.run(1);
+    assert_eq!((rig.shipped.len(), rig.control.filtered()), (0, 1));
+}
+
+#[test]
 #[cfg(target_os = "linux")]
-fn a_deleted_file_does_not_wait() {
+fn a_deleted_file_waits_only_for_the_answer() {
     let mut rig = waiting();
     rig.remove(LOG);
+    rig.run(1);
+    assert!(rig.shipped.is_empty());
+
+    list(&rig);
     rig.run(1);
     assert_eq!(rig.shipped.len(), 1);
 }
 
 #[test]
-fn a_shutdown_does_not_wait() {
+fn a_shutdown_waits_only_for_the_answer() {
     let mut rig = waiting();
     rig.control.finish(false);
+    rig.run(1);
+    assert!(rig.shipped.is_empty());
+
+    list(&rig);
     rig.run(1);
     assert_eq!(rig.shipped.len(), 1);
 }
