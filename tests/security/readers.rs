@@ -147,11 +147,38 @@ fn a_reader_is_removed_without_a_signal_although_another_file_is_broken() {
     let mut writer = connect(&receiver, "shop");
     let mut reader = connect(&receiver, "audit");
 
-    secret(&env, "users", "");
+    secret(&env, "users", "no password");
     secret(&env, "readers", "");
 
     reader.wait_for_close();
     assert_eq!(rights_of(&mut writer), "w");
+}
+
+#[test]
+fn an_emptied_file_of_writers_admits_nobody() {
+    let env = TestEnv::new();
+    let users = secret(&env, "users", "shop:secret");
+    let flags = ["--sasl-users", &users, "--consumers"];
+    let receiver = ReceiverProcess::start(&env.receiver_dir(0), &flags);
+    let mut writer = connect(&receiver, "shop");
+
+    secret(&env, "users", "");
+    process::signal(receiver.id(), "-HUP");
+
+    writer.wait_for_close();
+    assert_eq!(["", "shop"].map(|user| rights(&receiver, user)), ["", ""]);
+}
+
+#[test]
+fn an_empty_file_of_writers_fails_at_startup() {
+    let env = TestEnv::new();
+    let users = secret(&env, "users", "# nobody\n");
+    let dir = path_string(&env.receiver_dir(0));
+
+    let output =
+        logdrive(&["receive", "--listen", "127.0.0.1:0", "--dir", &dir, "--sasl-users", &users]);
+
+    assert!(String::from_utf8_lossy(&output.stderr).contains("has no user"), "{output:?}");
 }
 
 #[test]

@@ -25,6 +25,11 @@ fn only_a_listed_token_is_accepted_and_tokens_can_be_rotated() {
     host.signal("-HUP");
     wait::until("the new token works", || status("Bearer third") == 204);
     assert_eq!(status("Bearer first"), 401);
+
+    fs::write(&file, "").unwrap();
+    host.signal("-HUP");
+    wait::until("the last token is refused", || status("Bearer third") == 401);
+    assert_eq!(["", "Bearer "].map(status), [401; 2]);
 }
 
 #[test]

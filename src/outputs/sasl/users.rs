@@ -20,8 +20,6 @@ pub enum UsersError {
     Line(usize),
     #[error("line {0} of the user file: duplicate user name")]
     Twice(usize),
-    #[error("the user file is empty: add a NAME:PASSWORD line")]
-    None,
     #[error("cannot get random bytes from the operating system")]
     NoRandom,
 }
@@ -43,12 +41,6 @@ impl Users {
     /// Parses lines of `name:password`, where the password may contain colons. Empty lines and
     /// those that begin with `#` are skipped.
     pub fn parse(text: &[u8]) -> Result<Self, UsersError> {
-        let users = Self::parse_or_nobody(text)?;
-        if users.digests.is_empty() { Err(UsersError::None) } else { Ok(users) }
-    }
-
-    /// Like [`Users::parse`], but a file without users is valid.
-    pub(crate) fn parse_or_nobody(text: &[u8]) -> Result<Self, UsersError> {
         let random = ring::rand::SystemRandom::new();
         let key =
             hmac::Key::generate(hmac::HMAC_SHA256, &random).map_err(|_| UsersError::NoRandom)?;
@@ -75,6 +67,10 @@ impl Users {
         // Unknown users are checked against this digest, so that they take as long as known ones.
         let dummy_digest = hmac::sign(&key, b"");
         Ok(Self { key, digests, dummy_digest })
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.digests.is_empty()
     }
 
     pub(crate) fn contains(&self, name: &str) -> bool {
@@ -133,7 +129,6 @@ mod tests {
             (b"alice:\n", UsersError::Line(1)),
             (b"\n:secret", UsersError::Line(2)),
             (b"a:b\na:c", UsersError::Twice(2)),
-            (b"# none\n", UsersError::None),
         ] {
             let refused = Users::parse(text).map(drop).unwrap_err();
             assert_eq!(refused, error);

@@ -84,7 +84,7 @@ pub(crate) struct Listen {
     pub(super) tls_certificate: Option<PathBuf>,
     tls_key: Option<PathBuf>,
     tls_client_ca: Option<PathBuf>,
-    token_file: Option<PathBuf>,
+    pub(super) token_file: Option<PathBuf>,
     /// Whether a syslog record's text includes the header.
     pub(super) raw: bool,
     /// Whether each syslog connection starts with a PROXY protocol header.

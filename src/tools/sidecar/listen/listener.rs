@@ -135,7 +135,7 @@ impl Listener {
     }
 
     fn reload_tokens(&self) -> Result<(), Box<dyn Error>> {
-        let tokens = self.config.tokens()?;
+        let tokens = Tokens::reload(self.config.token_file.as_deref())?;
         *self.tokens.lock() = tokens;
         Ok(())
     }

@@ -53,7 +53,18 @@ impl ClientCertificates {
 pub(super) struct Tokens(Option<Vec<digest::Digest>>);
 
 impl Tokens {
+    /// Reads the file at the start, when an empty one is taken for an accident.
     pub(crate) fn read(file: Option<&Path>) -> Result<Self, Box<dyn Error>> {
+        let Some(path) = file else { return Ok(Self(None)) };
+        let tokens = read_tokens(path)?;
+        if tokens.is_empty() {
+            return Err(format!("{} contains no token: write one per line", path.display()).into());
+        }
+        Ok(Self(Some(tokens)))
+    }
+
+    /// Reads the file again. An emptied one admits nobody.
+    pub(crate) fn reload(file: Option<&Path>) -> Result<Self, Box<dyn Error>> {
         file.map(read_tokens).transpose().map(Self)
     }
 
@@ -71,9 +82,5 @@ fn read_tokens(path: &Path) -> Result<Vec<digest::Digest>, Box<dyn Error>> {
     let text = private_file::read(path)?;
     let lines = text.split(|byte| *byte == b'\n').map(<[u8]>::trim_ascii);
     let tokens = lines.filter(|line| !line.is_empty() && !line.starts_with(b"#"));
-    let tokens: Vec<_> = tokens.map(|token| digest::digest(&digest::SHA256, token)).collect();
-    if tokens.is_empty() {
-        return Err(format!("{} contains no token: write one per line", path.display()).into());
-    }
-    Ok(tokens)
+    Ok(tokens.map(|token| digest::digest(&digest::SHA256, token)).collect())
 }
