@@ -1,5 +1,6 @@
 //! AWS's sources of keys, and refused signatures. tests/interop checks the signatures themselves.
 
+use std::os::unix::fs::PermissionsExt;
 use std::sync::OnceLock;
 
 use crate::support::aws::{diagnose, run, ship};
@@ -80,6 +81,35 @@ fn each_source_gives_a_key_and_a_failure_names_no_secret() {
         assert!(request.contains("/eu-west-1/logs/aws4_request"), "{request}");
         assert_eq!(header(&request, "X-Amz-Security-Token"), "hunter2/+=");
     }
+}
+
+#[test]
+fn a_profile_signs_instead_of_the_containers_role() {
+    let env = TestEnv::new();
+    let container = Endpoint::start(|_| (200, JSON.to_owned()));
+    let server = Endpoint::start(|_| (200, String::new()));
+    let url = url(&env, "otlp", &server, "environment");
+
+    // The path has only a shell, so no real CLI can run.
+    let path = env.file("bin");
+    std::fs::create_dir(&path).unwrap();
+    std::os::unix::fs::symlink("/bin/sh", path.join("sh")).unwrap();
+    let variables = [
+        ("AWS_PROFILE", "the shop's"),
+        ("AWS_CONTAINER_CREDENTIALS_FULL_URI", &format!("http://{}", container.address)),
+        ("PATH", path.to_str().unwrap()),
+    ];
+    diagnose(&env, &url, &variables, "AWS_PROFILE needs version 2 of the AWS CLI");
+
+    let cli = r#"#!/bin/sh
+        [ "$AWS_PROFILE: $*" = "the shop's: configure export-credentials --format process" ] &&
+        echo '{"Version": 1, "AccessKeyId": "PROFILE", "SecretAccessKey": "hunter1"}'"#;
+    std::fs::write(path.join("aws"), cli).unwrap();
+    std::fs::set_permissions(path.join("aws"), PermissionsExt::from_mode(0o700)).unwrap();
+    ship(&env, &url, &variables);
+
+    assert!(server.requests()[0].contains("Credential=PROFILE/"), "{:?}", server.requests());
+    assert_eq!(container.requests(), [""; 0]);
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! Asks STS, a container's endpoint or an instance's metadata service for a temporary key.
+//! Asks the AWS CLI, STS, a container's endpoint or an instance's metadata service for a key.
 
 use std::time::Duration;
 
@@ -11,10 +11,11 @@ use crate::outputs::sasl::Secret;
 use crate::outputs::transport::host::authority;
 use crate::pipeline::credentials::aws::provider::{Provider, WebIdentity, checked_keys};
 use crate::pipeline::credentials::http::{self, HttpClient, Request};
-use crate::pipeline::credentials::redact;
 use crate::pipeline::credentials::renewer::Fetched;
-use crate::primitives::clock;
+use crate::pipeline::credentials::{command, redact};
+use crate::primitives::{clock, shell};
 
+const EXPORT_COMMAND: &str = "aws configure export-credentials --format process";
 const ROLES_PATH: &str = "meta-data/iam/security-credentials/";
 
 /// Returns the provider's current key, in exchange for its `token`. May block.
@@ -26,6 +27,7 @@ pub(super) fn keys(
     let token = token.map(Secret::expose);
     let (issuer, url, outcome) = match provider {
         Provider::Fixed(keys) => return Ok(Fetched { value: keys.clone(), lifetime: None }),
+        Provider::Profile(name) => return from_profile(name),
         Provider::WebIdentity(identity) => {
             ("STS", &identity.url, from_sts(client, identity, token.unwrap_or_default()))
         }
@@ -37,6 +39,18 @@ pub(super) fn keys(
     // The path is left out, because that of ECS is a secret.
     let place = authority(&url.host, url.port);
     outcome.map_err(|cause| format!("no key from {issuer} at {place}: {cause}"))
+}
+
+/// A profile can name a key, a chain of roles, single sign-on or a program. The CLI knows them all.
+fn from_profile(name: &str) -> Result<Fetched<Keys>, String> {
+    let explain = |cause: String| {
+        format!("AWS_PROFILE needs version 2 of the AWS CLI, for `{EXPORT_COMMAND}`: {cause}")
+    };
+
+    // Unlike the variable, `--profile` would turn off the web identity of the environment.
+    let command = format!("AWS_PROFILE={} {EXPORT_COMMAND}", shell::quoted(name));
+    let output = command::output(&command).map_err(|error| explain(error.to_string()))?;
+    read_json(&String::from_utf8_lossy(&output)).map_err(explain)
 }
 
 fn from_sts(

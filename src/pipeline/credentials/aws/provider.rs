@@ -20,8 +20,13 @@ pub(super) type Variables<'a> = &'a dyn Fn(&str) -> Option<String>;
 /// Where the access key comes from.
 pub(super) enum Provider {
     Fixed(Keys),
+    /// The profile of this name in AWS's configuration files.
+    Profile(String),
     WebIdentity(WebIdentity),
-    Container { url: HttpUrl, token: Option<SecretSource> },
+    Container {
+        url: HttpUrl,
+        token: Option<SecretSource>,
+    },
     Instance(HttpUrl),
 }
 
@@ -54,6 +59,9 @@ impl Provider {
                            invalid character, or is too long";
             return Ok(Self::Fixed(keys.ok_or(invalid)?));
         }
+        if let Some(name) = variables("AWS_PROFILE") {
+            return Ok(Self::Profile(name));
+        }
         if let Some(path) = variables("AWS_WEB_IDENTITY_TOKEN_FILE") {
             return Ok(Self::WebIdentity(WebIdentity {
                 url: sts(region, settings.sasl.insecure_cleartext, variables)?,
@@ -64,9 +72,9 @@ impl Provider {
         }
 
         let url = container(variables)?.ok_or(
-            "the environment has no AWS_ACCESS_KEY_ID, AWS_WEB_IDENTITY_TOKEN_FILE or \
-             AWS_CONTAINER_CREDENTIALS_*_URI, and profiles are not read; for the role of an EC2 \
-             instance, set aws.credentials=instance",
+            "the environment has no AWS_ACCESS_KEY_ID, AWS_PROFILE, AWS_WEB_IDENTITY_TOKEN_FILE or \
+             AWS_CONTAINER_CREDENTIALS_*_URI; for the role of an EC2 instance, set \
+             aws.credentials=instance",
         )?;
         let name = "AWS_CONTAINER_AUTHORIZATION_TOKEN";
         let in_variable = variables(name).map(|_| SecretSource::Variable(name.to_owned()));
@@ -79,7 +87,7 @@ impl Provider {
         match self {
             Self::WebIdentity(identity) => Some(&identity.token),
             Self::Container { token, .. } => token.as_ref(),
-            Self::Fixed(_) | Self::Instance(_) => None,
+            Self::Fixed(_) | Self::Profile(_) | Self::Instance(_) => None,
         }
     }
 }

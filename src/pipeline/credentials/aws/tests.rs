@@ -20,6 +20,7 @@ fn assert_chosen(source: &str, pairs: &str, expected: &str) {
     let shown = |url: HttpUrl| format!("{} {} {}", url.host, url.port, url.target);
     let found = match Provider::choose(&settings, "eu-west-1", &variables(pairs)) {
         Ok(Provider::Fixed(keys)) => format!("key {}", keys.id),
+        Ok(Provider::Profile(name)) => format!("profile {name}"),
         Ok(Provider::WebIdentity(identity)) => shown(identity.url),
         Ok(Provider::Container { url, .. } | Provider::Instance(url)) => shown(url),
         Err(error) => error,
@@ -28,10 +29,11 @@ fn assert_chosen(source: &str, pairs: &str, expected: &str) {
 }
 
 #[test]
-fn a_key_precedes_web_identity_which_precedes_the_container() {
+fn the_order_is_key_profile_web_identity_container() {
     let others = "WEB_IDENTITY_TOKEN_FILE=/t ROLE_ARN=r CONTAINER_CREDENTIALS_RELATIVE_URI=/a";
     for (pairs, expected) in [
-        ("ACCESS_KEY_ID=a SECRET_ACCESS_KEY=b", "key a"),
+        ("ACCESS_KEY_ID=a SECRET_ACCESS_KEY=b PROFILE=shop", "key a"),
+        ("PROFILE=shop", "profile shop"),
         ("ACCESS_KEY_ID=a", "AWS_SECRET_ACCESS_KEY is not set"),
         ("ACCESS_KEY_ID=a\r\nb SECRET_ACCESS_KEY=b", "invalid character"),
         ("", "sts.eu-west-1.amazonaws.com 443 /"),
