@@ -120,13 +120,13 @@ const FIRST_STREAM: StreamId = StreamId(0);
 /// A call can find its ring full during a burst, or when a full spool takes no more records.
 /// `ring.full` decides what happens then:
 ///
-/// * If it is not set, a direct call is refused. A call through a framework's adapter waits as long
-///   as the rings are being drained. It is refused if space depends on a server, or on a file that
-///   has stopped making progress.
+/// * If it is not set, a call waits as long as the rings are being drained. It is refused if space
+///   depends on a server, or on a file that has stopped making progress.
 /// * With `refuse`, every such call is refused.
-/// * With `block`, a call waits while the destination keeps acknowledging. It is refused after a
-///   second if a topic is blocked, or once the next acknowledgement is overdue: after a second, or
-///   five times the latency of a slow link. If you set `ring.full_deadline`, it bounds each call.
+/// * With `block`, which `spool.full=block` implies, a call waits while the destination keeps
+///   acknowledging. It is refused after a second if a topic is blocked, or once the next
+///   acknowledgement is overdue: after a second, or five times the latency of a slow link. If you
+///   set `ring.full_deadline`, it bounds each call.
 ///
 /// # Plugins
 ///

@@ -12,8 +12,6 @@
 pub(crate) enum ClientKind<'a> {
     /// That of an adapter that replaces a synchronous handler, as Python's do.
     SynchronousAdapter,
-    /// That of adapters whose frameworks can report a refused record, as Java's can.
-    ReportingAdapter,
     /// One in a runtime that raises and handles SIGSEGV in normal operation, as the JVM does.
     RuntimeWithSigsegv,
     /// The one that sends a program's output for `logdrive run`. It is no `Command`.
@@ -81,8 +79,6 @@ pub struct Behaviour {
     pub(crate) may_die_at_sigterm: bool,
     /// Whether a log call must allow for being made by a signal handler.
     pub(crate) expects_calls_from_signal_handlers: bool,
-    /// Whether `record.truncate` applies to the records of adapters too.
-    pub(crate) adapters_refuse_large_records: bool,
     /// Whether `direct_writes` makes `flush_on=error` the default for files.
     pub(crate) flushes_files_at_error: bool,
 }
@@ -114,7 +110,6 @@ impl Default for Behaviour {
             handles_faults: true,
             may_die_at_sigterm: true,
             expects_calls_from_signal_handlers: true,
-            adapters_refuse_large_records: false,
             flushes_files_at_error: false,
         }
     }
@@ -125,7 +120,6 @@ impl Behaviour {
     pub(crate) fn adapt_to(&mut self, kind: ClientKind<'_>) {
         match kind {
             ClientKind::SynchronousAdapter => self.flushes_files_at_error = true,
-            ClientKind::ReportingAdapter => self.adapters_refuse_large_records = true,
             ClientKind::RuntimeWithSigsegv => {
                 self.handles_faults = false;
                 // The JVM also handles SIGTERM, and exits normally.

@@ -64,9 +64,3 @@ pub fn prefer_direct_writes(config: &mut Config) {
     config.groups.client.direct_writes = true;
     config.adapt_to(ClientKind::SynchronousAdapter);
 }
-
-/// Makes `record.truncate` apply to the records of adapters, which are otherwise always
-/// truncated. This is meant for a binding whose frameworks can report a refused record.
-pub fn let_adapters_refuse_large_records(config: &mut Config) {
-    config.adapt_to(ClientKind::ReportingAdapter);
-}

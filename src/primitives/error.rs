@@ -16,8 +16,8 @@ macro_rules! codes {
         /// ```
         /// # let log = logdrive::Client::for_tests()?;
         /// # use logdrive::{Code, Severity};
-        /// let huge = "x".repeat(1 << 20);
-        /// assert_eq!(log.log(Severity::Info, huge), Err(Code::RecordTooLarge));
+        /// let binary = vec![0; 1 << 20];
+        /// assert_eq!(log.log(Severity::Info, binary), Err(Code::RecordTooLarge));
         /// # Ok::<(), logdrive::Error>(())
         /// ```
         #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -46,7 +46,7 @@ macro_rules! codes {
 codes! {
     /// Success.
     Ok = 0, "OK", "success";
-    /// The arena has no room left for this severity (policy `ring.full=refuse`).
+    /// The arena has no room left for this severity (see `ring.full`).
     RingFull = 1, "RING_FULL", "the rings are full: raise ring.bytes_max, log less, or set ring.full=block";
     /// The record is larger than `record.bytes_max`.
     RecordTooLarge = 2, "RECORD_TOO_LARGE", "the record is larger than record.bytes_max";

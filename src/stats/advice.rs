@@ -97,7 +97,7 @@ pub(crate) fn for_refusal(reason: &str) -> &'static str {
         Some(Refusal::RingFull) => {
             "the ring buffers are full; raise ring.bytes_max or set ring.full=block"
         }
-        Some(Refusal::TooLarge) => "raise record.bytes_max or set record.truncate=true",
+        Some(Refusal::TooLarge) => "raise record.bytes_max",
         Some(Refusal::Closed) => "the client is closed",
         Some(Refusal::Reentrant) => "they were logged from inside another log call",
         Some(Refusal::TooManyThreads) => "raise ring.threads_max",

@@ -25,7 +25,7 @@ pub const ESSENTIAL: [(&str, &str, &str); 11] = [
     ("spool.bytes_max", "How much may wait", "up to 64 MiB in memory, 1 GiB on disk"),
     ("spool.sync", "Whether waiting records survive a power failure", "`none`"),
     ("spool.full", "Which records are given up when the spool is full", "`drop_oldest`"),
-    ("ring.full", "Whether a log call waits for room", "`refuse`"),
+    ("ring.full", "Whether a log call waits for room", "It waits in a burst"),
 ];
 
 /// The defaults of options that, while they are unset, do not behave as with their value in the

@@ -52,7 +52,7 @@ fn invalid_option_is_reported_with_its_value_and_range() {
 fn each_refusal_has_its_own_code_and_counter() {
     let env = TestEnv::new();
     let receiver = ReceiverProcess::start(&env.receiver_dir(0), &[]);
-    let client = env.client(&[receiver.address], "record.bytes_max=1KiB");
+    let client = env.client(&[receiver.address], "record.bytes_max=1KiB&record.truncate=false");
     client.log(Severity::Info, "before").unwrap();
     assert_eq!(client.log(Severity::Info, "x".repeat(1100)), Err(Code::RecordTooLarge));
     let reserved = client.log_with(Severity::Info, "x", &[("logdrive.id", b"mine")]);
@@ -79,7 +79,8 @@ fn each_refusal_has_its_own_code_and_counter() {
 fn full_spool_reserves_space_for_warn_and_full_arena_refuses_all() {
     let env = TestEnv::new();
     let address = reserved_address();
-    let options = "ring.bytes_max=1MiB&spool.bytes_max=16MiB&spool.full=block&codec=none";
+    let options =
+        "ring.bytes_max=1MiB&spool.bytes_max=16MiB&spool.full=block&ring.full=refuse&codec=none";
     let client = env.client(&[address], options);
     let mut expected = Vec::new();
     let text = |number: usize| format!("{number} {}", "z".repeat(500));

@@ -164,7 +164,7 @@ fn close_unmaps_the_arena_while_a_logger_is_still_held() {
             .contains(env.ring_dir().to_str().unwrap())
     };
     client.info("waits");
-    client.info("x".repeat(300_000));
+    client.info(vec![0; 300_000]);
     assert!(is_mapped());
     client.clone().close(Duration::ZERO).unwrap_err();
     assert!(!is_mapped());
@@ -222,11 +222,11 @@ fn redaction_covers_the_console_and_records_that_another_process_recovers() {
 }
 
 #[test]
-fn direct_calls_truncate_only_by_option() {
+fn direct_calls_truncate_unless_the_option_is_off() {
     let large = "x".repeat(2 << 20);
-    let log = Client::open("memory://").unwrap();
+    let log = Client::open("memory://?record.truncate=false").unwrap();
     assert_eq!(log.log(Severity::Error, &large), Err(Code::RecordTooLarge));
-    let log = Client::open("memory://orders?record.truncate=true").unwrap();
+    let log = Client::open("memory://orders").unwrap();
     logdrive::error!(log, "start {large} end");
     let record = &log.take_records()[0];
     assert!(record.text.starts_with("start x") && record.text.ends_with("x end"));

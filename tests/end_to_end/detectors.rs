@@ -30,7 +30,7 @@ fn an_unknown_detector_is_refused() {
 
 #[test]
 fn captured_records_are_masked_before_they_are_truncated() {
-    let url = "memory://?redact.detect=secrets&record.truncate=true&record.bytes_max=1KiB";
+    let url = "memory://?redact.detect=secrets&record.bytes_max=1KiB";
     let log = Client::open(url).unwrap();
     let filler = "x".repeat(2000);
 

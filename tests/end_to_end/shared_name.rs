@@ -51,8 +51,8 @@ fn log_until_refused(client: &Client) -> u64 {
 /// it is always allowed.
 #[test]
 fn process_keeps_logging_when_a_sibling_fills_the_quota() {
-    const SHARED: &str =
-        "name=shared&spool.bytes_max=64MiB&spool.full=block&codec=none&ring.bytes_max=2MiB";
+    const SHARED: &str = "name=shared&spool.bytes_max=64MiB&spool.full=block&codec=none\
+        &ring.bytes_max=2MiB&ring.full=refuse";
     let env = TestEnv::new();
     let receiver = ReceiverProcess::start(&env.receiver_dir(0), &[]);
     let offline = env.client(&["127.0.0.1:9"], SHARED);

@@ -16,7 +16,7 @@ use crate::support::wait::{self, TIMEOUT};
 use crate::support::{ReceiverProcess, logdrive, process, reserved_address};
 
 const OPTIONS: &str = "linger=1ms&batch.records_max=20&ring.full=block&ring.full_deadline=1m\
-    &ring.bytes_max=1MiB&spool.bytes_max=16MiB&report_invalid_calls=true&warnings=false";
+    &ring.bytes_max=1MiB&spool.bytes_max=16MiB&record.truncate=false&warnings=false";
 const RECORDS: u64 = 2_000;
 /// The numeric statistics that may decrease.
 const GAUGES: [&str; 8] = [

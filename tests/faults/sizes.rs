@@ -25,7 +25,7 @@ use crate::support::{ReceiverProcess, reserved_address, wait};
 use crate::{delivered, host};
 
 const OPTIONS: &str = "name=application&spool.full=block&ring.full=block&ring.full_deadline=1m\
-                       &codec=none&poll.idle=5ms";
+                       &codec=none&poll.idle=5ms&record.truncate=false";
 /// Sizes of a chunk payload, a frame header and a record header (src/ring/layout.rs).
 const CHUNK_BYTES: u64 = 16_320;
 const HEAD_BYTES: u64 = 8 + 16;

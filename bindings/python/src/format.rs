@@ -6,8 +6,8 @@
 use std::sync::{Mutex, PoisonError};
 
 use logdrive_core::Code;
+use logdrive_core::internals::client::AdapterApi;
 use logdrive_core::internals::client::levels::Route;
-use logdrive_core::internals::client::{AdapterApi, Caller};
 use logdrive_core::internals::record::composed::{Attribute, Composed, Padding, Part, Width};
 use logdrive_core::internals::record::site::{Kind, Raw, SiteId, VALUES_MAX};
 use logdrive_core::internals::record::value::{Fields, FieldsBuf, Value};
@@ -457,7 +457,7 @@ impl Line<'_> {
             push_line(&mut fields, text, &line);
         }
         let record = Structured { fields: fields.fields(), time: record.time, text };
-        api.write_message(route, None, record, Caller::Adapter, tag)
+        api.write_message(route, None, record, tag)
     }
 
     #[inline]

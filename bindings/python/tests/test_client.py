@@ -288,10 +288,11 @@ def test_names_of_attributes_may_be_anything_but_ours(client, receiver):
     assert len(headers(many)) == 501
 
 
-def test_a_record_that_is_too_large_is_refused_and_counted(client, receiver):
-    assert client.info("x" * (64 << 20)) is False
-    assert client.info("small", value="x" * (64 << 20)) is False
-    assert client.stats()["refused"] == {"record_too_large": 2}
+def test_oversized_text_is_truncated_and_a_binary_message_is_refused(client, receiver):
+    assert client.info("x" * (64 << 20)) is True
+    assert client.info("small", value="x" * (64 << 20)) is True
+    assert client.info(bytes(1 << 20)) is False
+    assert client.stats()["refused"] == {"record_too_large": 1}
 
 
 def test_a_renewed_identity_is_another_instance(client, receiver):

@@ -24,9 +24,8 @@ use crate::client::logger::lent_console::{self, ConsoleLines};
 use crate::client::logger::level_control::LevelControl;
 use crate::client::logger::options::RecordOptions;
 use crate::client::logger::route::Route;
-pub use crate::client::logger::shared::Caller;
 use crate::client::logger::site_writer::{Envelope, Split};
-use crate::client::logger::writer::{has_reserved_name, label_of};
+use crate::client::logger::writer::{Message, has_reserved_name, label_of};
 use crate::primitives::error::Code;
 use crate::primitives::ids::StreamId;
 use crate::record::directives::Origin;
@@ -193,10 +192,14 @@ impl<'l> AdapterApi<'l> {
         route: Route,
         key: Option<&[u8]>,
         body: Structured<'_>,
-        caller: Caller,
         tag: Tag,
     ) -> Result<(), Code> {
-        self.logger.writer.push_fields(route, key, Tagged { body, tag }, caller)
+        self.logger.writer.push_fields(
+            route,
+            key,
+            Tagged { body, tag },
+            Message::with_time(body.time),
+        )
     }
 
     /// Like [`AdapterApi::write_message`], for an adapter that has renamed its reserved attributes.
@@ -207,7 +210,7 @@ impl<'l> AdapterApi<'l> {
         body: Structured<'_>,
         tag: Tag,
     ) -> Result<(), Code> {
-        self.logger.writer.push_routed(route, None, &[], Tagged { body, tag }, Caller::Adapter)
+        self.logger.writer.push_routed(route, None, &[], Tagged { body, tag }, Message::Text)
     }
 
     /// Logs the unformatted `values` of the registered call site `id`, for a call that this logger
@@ -258,7 +261,7 @@ impl<'l> AdapterApi<'l> {
     /// a record. Array and map values must come from a `FieldsBuf`, which limits their depth.
     ///
     /// `time` is an explicit timestamp in Unix nanoseconds, for a record that is forwarded from
-    /// another logging framework. Such a record is treated as an adapter's.
+    /// another logging framework.
     pub fn log_borrowed(
         self,
         severity: Severity,
@@ -381,8 +384,7 @@ impl<'l> AdapterApi<'l> {
             is_finished = ring_writer.finish(room, bytes).is_ok();
             Ok(())
         };
-        core.offer(Caller::Application, finish)
-            .inspect_err(|code| core.forget_if_closed(*code, room))?;
+        core.offer(finish).inspect_err(|code| core.forget_if_closed(*code, room))?;
         if !is_finished && !core.finish_in_earlier_run(room, bytes) {
             return self.refuse_as_invalid();
         }

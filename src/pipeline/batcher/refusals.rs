@@ -15,15 +15,9 @@ use crate::ring::{Arena, Refusal};
 /// The interval between reads of the refusal counters. A flush reads them too.
 const INTERVAL: Duration = Duration::from_secs(1);
 
-/// The reasons for which a valid call is refused.
-const OVERLOADS: [Refusal; 4] =
-    [Refusal::RingFull, Refusal::TooManyThreads, Refusal::SpoolFull, Refusal::Starting];
-/// The reasons that lie in the call itself.
-const MISTAKES: [Refusal; 3] = [Refusal::TooLarge, Refusal::Reentrant, Refusal::Invalid];
-
 /// Returns the reasons that are reported. Calls after `close` cannot be.
 fn reasons() -> impl Iterator<Item = Refusal> {
-    OVERLOADS.into_iter().chain(MISTAKES)
+    Refusal::ALL.into_iter().filter(|reason| *reason != Refusal::Closed)
 }
 
 /// Adds to `journal` the refusals that the dead owner of `arena` had not recorded for
@@ -98,16 +92,8 @@ impl Refusals {
 
     pub(in crate::pipeline) fn read(&mut self, now: Moment) {
         self.checked_at = Some(now);
-        for reason in OVERLOADS {
+        for reason in reasons() {
             self.read_counter(reason);
-        }
-
-        // A program that handles the error of its own call may expect only its own records.
-        let has_reports = !self.shared.mailbox.losses().journal.is_empty();
-        if has_reports || self.shared.settings.client.report_invalid_calls {
-            for reason in MISTAKES {
-                self.read_counter(reason);
-            }
         }
     }
 

@@ -169,11 +169,6 @@ impl Journal {
         });
     }
 
-    /// Returns whether nothing was ever added.
-    pub(crate) fn is_empty(&self) -> bool {
-        self.entries.is_empty()
-    }
-
     pub(crate) fn has_unreported(&self) -> bool {
         self.unreported_count > 0
     }

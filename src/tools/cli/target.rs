@@ -186,6 +186,6 @@ mod tests {
         let settings = target.config(&SHIP, None).unwrap().settings().unwrap();
         assert_eq!(settings.client.name, "web");
         assert_eq!(settings.spool.full, SpoolFull::DropNewest);
-        assert_eq!(settings.ring.full, RingFull::Block);
+        assert_eq!(settings.ring.full, Some(RingFull::Block));
     }
 }

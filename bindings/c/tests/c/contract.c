@@ -42,7 +42,7 @@ int main(int count, char **urls) {
   CHECK(count == 3);
   memset(large, 'x', sizeof large);
 
-  open_client("memory://?redact=password&record.truncate=true");
+  open_client("memory://?redact=password");
   LOGDRIVE_ERROR_WITH(logger, NULL, logdrive_text("password", "secret"));
   CHECK_CODE(logdrive_log(logger, LOGDRIVE_SEVERITY_ERROR, large, sizeof large), LOGDRIVE_OK);
   CHECK_CODE(logdrive_take_records(client, print, stdout), LOGDRIVE_OK);
@@ -56,6 +56,7 @@ int main(int count, char **urls) {
     return logdrive_close(client, 50000);
   }
   CHECK(wait(&status) > 0 && status == 0);
+  large[0] = '\0'; /* A binary message is not truncated. */
   CHECK_CODE(logdrive_log(logger, LOGDRIVE_SEVERITY_ERROR, large, sizeof large), LOGDRIVE_RECORD_TOO_LARGE);
   CHECK(logdrive_flush_checked(client, 50000, &lost) == LOGDRIVE_OK && lost == 1);
   CHECK(logdrive_flush_checked(client, 50000, &lost) == LOGDRIVE_OK && lost == 0);

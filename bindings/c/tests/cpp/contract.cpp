@@ -14,7 +14,7 @@ int main(int, char **urls) {
   } order = {{'A', 'B', 'C', 'D'}, "NEXT"};
   const char *null = nullptr;
 
-  auto client = logdrive::client::open("memory://?redact=password&record.truncate=true");
+  auto client = logdrive::client::open("memory://?redact=password");
   client.logger().error(null, "password", "secret");
   client.logger().error(large);
   client.logger().info(order.symbol, "symbol", order.symbol);
@@ -24,6 +24,7 @@ int main(int, char **urls) {
 
   std::uint64_t lost = 0;
   close(STDIN_FILENO);
+  CHECK(setenv("LOGDRIVE_RECORD_TRUNCATE", "false", 1) == 0);
   client = logdrive::client::from_environment();
   char input[32] = "";
   CHECK(readlink("/proc/self/fd/0", input, sizeof input - 1) > 0 && std::strcmp(input, "/dev/null") == 0);

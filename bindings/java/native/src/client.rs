@@ -4,9 +4,7 @@ use std::path::Path;
 
 use jni_sys::{JNIEnv, jboolean, jbyteArray, jclass, jint, jlong};
 use logdrive::internals::client::{AdapterApi, ClientExt};
-use logdrive::internals::config::{
-    expect_sigsegv, let_adapters_refuse_large_records, poll_warnings, set_local_zone,
-};
+use logdrive::internals::config::{expect_sigsegv, poll_warnings, set_local_zone};
 use logdrive::internals::slots::program;
 use logdrive::{Code, Config, Error};
 use logdrive_bindings::client::{OpenClient, timeout_from_ms};
@@ -83,8 +81,6 @@ pub(crate) fn config_of(options: &[u8]) -> Result<Config, Error> {
     // `io.logdrive.WarningPoller` polls on a timer.
     poll_warnings(&mut config, || ());
     expect_sigsegv(&mut config);
-    // Appenders turn `record.truncate` on by default, and report a refusal to their framework.
-    let_adapters_refuse_large_records(&mut config);
     Ok(config)
 }
 

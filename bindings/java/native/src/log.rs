@@ -2,7 +2,7 @@
 
 use jni_sys::{JNIEnv, jbyteArray, jclass, jint, jlong};
 use logdrive::internals::client::levels::Route;
-use logdrive::internals::client::{AdapterApi, Call, Caller};
+use logdrive::internals::client::{AdapterApi, Call};
 use logdrive::internals::record::directives::{Origin, Threshold};
 use logdrive::internals::record::value::Fields;
 use logdrive::internals::record::{SiteTag, Structured, Tag};
@@ -96,8 +96,7 @@ pub unsafe extern "system" fn Java_io_logdrive_Native_log(
                 let Some(route) = routed.or_else(|| api.route_fields(severity, fields)) else {
                     return Ok(());
                 };
-                let caller = if is_adapter { Caller::Adapter } else { Caller::Application };
-                api.write_message(route, key, body, caller, tag)
+                api.write_message(route, key, body, tag)
             };
             // SAFETY: promised by the caller.
             unsafe { Environment::new(environment).with_bytes(bytes, offset, length, log) }

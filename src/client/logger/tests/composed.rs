@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use fastrand::Rng;
 
-use crate::client::logger::adapter_api::{AdapterApi, Call, Caller};
+use crate::client::logger::adapter_api::{AdapterApi, Call};
 use crate::primitives::error::Code;
 use crate::record::directives::Origin;
 use crate::record::site::composed::sample::Sample;
@@ -58,9 +58,7 @@ fn log_both(composed: &Client, formatted: &Client) {
             let (text, fields) = sample.formatted(&values, options.sends_types);
             let body =
                 Structured { fields: fields.fields(), time: Some(TIME), text: text.as_bytes() };
-            AdapterApi::of(formatted)
-                .write_message(route, None, body, Caller::Adapter, tag)
-                .unwrap();
+            AdapterApi::of(formatted).write_message(route, None, body, tag).unwrap();
         }
     }
 }

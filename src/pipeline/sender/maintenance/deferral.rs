@@ -91,7 +91,7 @@ impl Deferral {
 }
 
 fn calls_wait(settings: &Settings) -> bool {
-    settings.ring.full == RingFull::Block
+    settings.ring.full == Some(RingFull::Block)
         && settings.spool.full == SpoolFull::Block
         && settings.ring.full_deadline >= DEADLINE_MIN
 }
@@ -138,14 +138,15 @@ mod tests {
 
     #[test]
     fn calls_wait_with_the_default_deadline() {
-        assert!(calls_wait(&settings("spool.full=block&ring.full=block")));
-        assert!(!calls_wait(&settings("spool.full=block&ring.full=block&ring.full_deadline=10ms")));
+        assert!(calls_wait(&settings("spool.full=block")));
+        assert!(!calls_wait(&settings("spool.full=block&ring.full=refuse")));
+        assert!(!calls_wait(&settings("spool.full=block&ring.full_deadline=10ms")));
         assert!(!calls_wait(&settings("ring.full=block")));
     }
 
     #[test]
     fn a_sender_stalls_only_if_it_frees_no_room_but_before_a_call_gives_up() {
-        let settings = settings("spool.full=block&ring.full=block");
+        let settings = settings("spool.full=block");
         let at = |ms| Moment(0).after(Duration::from_millis(ms));
         let mut deferral = Deferral::default();
         let mut stalls_at = |now_ms, lag_ms, oldest_segment| {

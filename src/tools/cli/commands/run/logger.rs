@@ -12,7 +12,7 @@ use super::tail::Tail;
 use super::{is_process_one, warn, warn_of_no_logging};
 use crate::client::Start;
 use crate::client::ext::ClientExt;
-use crate::client::logger::adapter_api::{AdapterApi, Call, Caller};
+use crate::client::logger::adapter_api::{AdapterApi, Call};
 use crate::client::logger::route::Route;
 use crate::client::logger::unfinished::UnfinishedRecords;
 use crate::pipeline::{advice, survey};
@@ -241,12 +241,11 @@ fn store_unfinished(
     unfinished.store();
 }
 
-/// Logs as an adapter does: it waits for room in the rings during a burst, but not in an outage.
+/// By default, this waits for room in the rings during a burst, but not in an outage.
 fn send(client: &Client, severity: Severity, body: Structured<'_>) {
     if let Some(route) = route(client, severity) {
         let adapter = AdapterApi::of(client);
-        let _counted_and_reported =
-            adapter.write_message(route, None, body, Caller::Adapter, Tag::default());
+        let _counted_and_reported = adapter.write_message(route, None, body, Tag::default());
     }
 }
 

@@ -9,8 +9,10 @@ import java.util.Arrays;
  * Writes records to one stream (Kafka topic) of a {@link Client}. Thread-safe.
  *
  * <p>Log methods do not throw. They return a {@link Code}, and {@link Client#stats} counts refused
- * records by reason. They block only with {@code ring.full=block} or {@code direct_writes}, and for
+ * records by reason. They block while a burst fills the rings, with {@code direct_writes}, and for
  * the severities of {@code flush_on}. They then also block a virtual thread's carrier.
+ *
+ * <p>An oversized message is truncated, unless it is binary: it has a NUL or is not UTF-8.
  */
 public final class Logger {
   private static final Logger[] NO_LOGGERS = {};
@@ -79,7 +81,7 @@ public final class Logger {
     return attributes;
   }
 
-  /** Returns a logger whose calls wait for ring space, unless {@code ring.full} is set. */
+  /** Returns a logger for the events of a logging framework. */
   Logger forAdapter() {
     return new Logger(client, handle, topic, bound, flags | Native.FROM_ADAPTER);
   }

@@ -186,18 +186,18 @@ class ClientTest {
   }
 
   @Test
-  void whatIsTooLargeIsRefusedAndCounted() {
+  void oversizedTextIsTruncatedAndABinaryMessageIsRefused() {
     Logger logger = client.logger();
-    assertEquals(Code.RECORD_TOO_LARGE, logger.log(Severity.INFO, "x".repeat(300_000)));
-    assertEquals(Code.RECORD_TOO_LARGE, logger.log(Severity.INFO, "x".repeat(3_000_000)));
+    assertEquals(Code.OK, logger.log(Severity.INFO, "x".repeat(300_000)));
+    assertEquals(Code.OK, logger.log(Severity.INFO, "x".repeat(3_000_000)));
     assertEquals(Code.RECORD_TOO_LARGE, logger.log(Severity.INFO, new byte[20_000_000]));
     Attributes large = new Attributes().put("large", "x".repeat(3_000_000));
-    assertEquals(Code.RECORD_TOO_LARGE, logger.log(Severity.INFO, "text", large));
-    assertEquals(Code.RECORD_TOO_LARGE, logger.log(Severity.INFO, "text", large));
+    assertEquals(Code.OK, logger.log(Severity.INFO, "text", large));
+    assertEquals(Code.OK, logger.log(Severity.INFO, "text", large));
     assertEquals(Code.OK, logger.log(Severity.INFO, "text", large.clear()));
     assertEquals(Code.OK, client.flush(PATIENCE));
-    assertEquals(5, client.stats().value("refused.record_too_large"));
-    assertEquals(1, client.stats().accepted());
+    assertEquals(1, client.stats().value("refused.record_too_large"));
+    assertEquals(5, client.stats().accepted());
   }
 
   @Test

@@ -78,14 +78,6 @@ class LocalOutputTest {
   }
 
   @Test
-  void aDirectCallWithItsOwnTimeIsNotTreatedAsAnAppenders() {
-    try (Client client = Logdrive.open(file())) {
-      Logger log = client.logger();
-      assertEquals(Code.RECORD_TOO_LARGE, log.log(Severity.INFO, "x".repeat(300_000), log.attributes().time(1L << 60)));
-    }
-  }
-
-  @Test
   @Tag("timed")
   void eachFlushWaitsForTheFileButNotForAnOutage() throws Exception {
     LogdriveHandler handler = new LogdriveHandler(file(), kafka(), null);

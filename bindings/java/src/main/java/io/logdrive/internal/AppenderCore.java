@@ -174,11 +174,6 @@ public final class AppenderCore {
     }
     all.putAll(options);
 
-    boolean isInUrl = (url + Environment.variable("LOGDRIVE_URL")).contains("record.truncate=");
-    if (!isInUrl && Environment.variable("LOGDRIVE_RECORD_TRUNCATE").isEmpty()) {
-      all.putIfAbsent("record.truncate", "true");
-    }
-
     Margins known = margins == null ? Margins.UNKNOWN : margins;
     String topic = stream == null || stream.isEmpty() ? null : stream;
     Lease lease = Lease.take(all, topic, awaitsSecrets, margins != null, known.header(warnings), known.footer(warnings), warnings);
