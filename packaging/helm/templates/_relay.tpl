@@ -21,7 +21,7 @@
 {{- define "logdrive.relay.url" -}}
 {{- $receiver := .Values.receiver }}
 {{- $parameters := include "logdrive.query" $receiver.forward | fromJson }}
-{{- $defaults := dict "spool.sync" "batch" "watermarks.topic" (include "logdrive.relay.watermarksTopic" .) }}
+{{- $defaults := dict "watermarks.topic" (include "logdrive.relay.watermarksTopic" .) }}
 {{- if not (hasKey $parameters "spool.bytes_max") }}
 {{- $quota := include "logdrive.keepBytes" $receiver }}
 {{- $exceedsMaximum := and (hasSuffix "MiB" $quota) (gt (trimSuffix "MiB" $quota | int) (mul 1024 1024)) }}

@@ -101,8 +101,6 @@ spec:
             # In an outage, a relay stays ready and takes the backlog, which a pod could not keep.
             - --forward-ack=stored
             {{- else if not (include "logdrive.hasRelays" .) }}
-            # Acknowledged records survive the failure of the node.
-            - --sync=100ms
             - --keep={{ include "logdrive.text" .Values.receiver.keep }}
             - --keep-bytes={{ include "logdrive.keepBytes" .Values.receiver }}
             {{- end }}

@@ -190,11 +190,13 @@ pub(crate) struct EndWriter {
     bytes_max: u64,
     active: Option<ActiveFile>,
     unsynced: Vec<u64>,
+    /// The newest file whose name is durable.
+    named: Option<u64>,
 }
 
 impl EndWriter {
     pub(crate) fn new(files: EndFiles, file_age: Duration, bytes_max: u64) -> Self {
-        Self { files, file_age, bytes_max, active: None, unsynced: Vec::new() }
+        Self { files, file_age, bytes_max, active: None, unsynced: Vec::new(), named: None }
     }
 
     /// Appends `end`, unless the active file has it. A client tells it on each of its connections.
@@ -253,14 +255,19 @@ impl EndWriter {
             return Ok(());
         }
 
+        let newest = self.unsynced.last().copied();
         for number in std::mem::take(&mut self.unsynced) {
             if let Some(file) = layout::unless_deleted(File::open(self.files.path(number)))? {
                 file.sync_data()?;
             }
         }
 
-        file::sync_directory(self.files.dir())?;
-        self.files.dir().parent().map_or(Ok(()), file::sync_directory)
+        if self.named != newest {
+            file::sync_directory(self.files.dir())?;
+            self.files.dir().parent().map_or(Ok(()), file::sync_directory)?;
+            self.named = newest;
+        }
+        Ok(())
     }
 }
 

@@ -20,6 +20,7 @@ use crate::storage::segments::ends::{EndFiles, EndWriter};
 use crate::storage::segments::layout;
 use crate::storage::segments::layout::TopicPartition;
 use crate::storage::segments::uptime::UptimeWriter;
+use crate::sys::fs::file;
 use crate::tools::receiver::clean_stop::{Summaries, Summary};
 use crate::tools::receiver::dedupe::{DedupeWindow, ProducerBatch};
 use crate::tools::receiver::error::StoreError;
@@ -119,6 +120,9 @@ impl Store {
     /// Creates and locks the directory, and recovers each partition.
     pub(crate) fn open(options: &Options, now: Moment) -> Result<Self, StoreError> {
         let lock = lock_directory(&options.dir)?;
+        if options.sync != Sync::None {
+            sync_names(&options.dir).map_err(StoreError::io(&options.dir))?;
+        }
         Self::read(Some(lock), options, now)
     }
 
@@ -449,6 +453,14 @@ impl Drop for Store {
         // exec. If this fails, closing the file is the fallback.
         let _unlocked = self.lock.as_ref().map(File::unlock);
     }
+}
+
+/// Makes the path of `root` and the names of its partitions durable. This receiver may just have
+/// created the former, and an earlier one may have left the latter unsynced.
+fn sync_names(root: &Path) -> io::Result<()> {
+    let root = root.canonicalize()?;
+    file::sync_directory(&root)?;
+    file::sync_parents(&root)
 }
 
 /// Creates the directory if necessary and locks it exclusively.

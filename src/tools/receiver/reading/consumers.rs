@@ -1,7 +1,7 @@
 //! Serves Fetch and ListOffsets requests.
 //!
 //! Consumer groups are not supported, so subscribing fails with `GROUP_AUTHORIZATION_FAILED`, and
-//! each consumer tracks its own offset. It can seek by time. With `--sync`, it sees only synced
+//! each consumer tracks its own offset. It can seek by time. By default, it sees only synced
 //! records.
 
 use std::task::Poll;
