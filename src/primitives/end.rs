@@ -5,14 +5,15 @@
 //! so a repeated or outdated marker is harmless.
 //!
 //! ```text
-//! CHECKSUM INSTANCE KIND RECORDS REFUSED NAME HOST [FIRST TIME RECEIVED]
+//! CHECKSUM INSTANCE KIND RECORDS REFUSED NAME HOST [FIRST TIME RECEIVED [SERVERS]]
 //! ```
 //!
 //! `CHECKSUM` covers what follows its space, in 8 hex digits. `KIND` is `open`, `cut`, `exact` or
 //! `damaged`, and of several lines for an instance, the later kind in this list and the highest
 //! counts apply. The instance has used the numbers below `RECORDS`. `REFUSED` is `-`, or
-//! `REASON=TOTAL` items separated by commas. The last three fields are Unix milliseconds, or `-` if
-//! unknown. Further fields and invalid lines are ignored.
+//! `REASON=TOTAL` items separated by commas. The next three fields are Unix milliseconds, or `-` if
+//! unknown. `SERVERS` has [`server_hashes`] in hex, separated by commas. Further fields and invalid
+//! lines are ignored.
 //!
 //! | [`EndKind`] | Stated by |
 //! |---|---|
@@ -50,6 +51,8 @@ pub(crate) const TEXT_BYTES_MAX: usize = 1024;
 const WORD_BYTES_MAX: usize = 255;
 /// The most reasons for refusals, which later versions may add to.
 const REASONS_MAX: usize = 16;
+/// The most servers that an end names.
+const SERVERS_MAX: usize = 8;
 /// The highest count that is accepted, so that sums cannot overflow.
 const COUNT_MAX: u64 = 1 << 62;
 /// The field of refusals if there are none, and of an unknown time.
@@ -104,6 +107,8 @@ pub(crate) struct End {
     pub time_ms: Option<i64>,
     /// When a receiver stored the marker, by the receiver's clock.
     pub received_ms: Option<i64>,
+    /// The [`server_hashes`] of the instance's `receivers://` URL, or empty if they are unknown.
+    pub servers: Vec<u32>,
 }
 
 impl End {
@@ -120,6 +125,7 @@ impl End {
             first_ms: None,
             time_ms: None,
             received_ms: None,
+            servers: Vec::new(),
         }
     }
 
@@ -184,6 +190,10 @@ impl End {
             self.host.clone_from(&other.host);
         }
 
+        if self.servers.is_empty() {
+            self.servers.clone_from(&other.servers);
+        }
+
         self.kind = self.kind.max(other.kind);
         self.records = self.records.max(other.records);
         self.first_ms = self.first_ms.into_iter().chain(other.first_ms).min();
@@ -230,9 +240,21 @@ impl End {
         let time_ms = next_time();
         let received_ms = next_time();
 
-        let refused = Vec::new();
-        let mut end =
-            Self { instance, kind, records, refused, name, host, first_ms, time_ms, received_ms };
+        let hashes = fields.next().unwrap_or_default().split(',').take(SERVERS_MAX);
+        let servers = hashes.filter_map(|hash| u32::from_str_radix(hash, 16).ok()).collect();
+
+        let mut end = Self {
+            instance,
+            kind,
+            records,
+            refused: Vec::new(),
+            name,
+            host,
+            first_ms,
+            time_ms,
+            received_ms,
+            servers,
+        };
         for refusal in refusals.split(',').filter(|refusal| *refusal != NONE) {
             let (reason, total) = refusal.split_once('=')?;
             end.set_refused(reason, total.parse().ok()?);
@@ -252,15 +274,27 @@ impl fmt::Display for End {
         let mut text = format!("{instance} {kind} {records} {refusals} {name} {host}");
 
         let times = [self.first_ms, self.time_ms, self.received_ms];
-        if times != [None; 3] {
+        if times != [None; 3] || !self.servers.is_empty() {
             for time_ms in times {
                 text.push(' ');
                 text += &time_ms.map_or(NONE.to_owned(), |time_ms| time_ms.to_string());
             }
         }
 
+        for (index, hash) in self.servers.iter().enumerate() {
+            text += &format!("{}{hash:08x}", if index == 0 { ' ' } else { ',' });
+        }
+
         write!(f, "{:08x} {text}", crc32c(text.as_bytes()))
     }
+}
+
+/// Returns a hash of each of the first `places`, the hosts or discovery sources of a destination.
+///
+/// With them, `verify` can tell whether a slot is meant for the receivers that it reads. Those do
+/// not know by which addresses, relays and load balancers they are reached.
+pub(crate) fn server_hashes(places: &[String]) -> Vec<u32> {
+    places.iter().take(SERVERS_MAX).map(|place| crc32c(place.as_bytes())).collect()
 }
 
 /// Returns `text` as one field of visible ASCII characters.
@@ -293,6 +327,9 @@ mod tests {
         end.first_ms = Some(5);
         end.received_ms = Some(9);
         assert!(end.to_string().ends_with(" shop web1 5 - 9"));
+        assert_eq!(End::parse(&end.to_string()), Some(end.clone()));
+        end.servers = vec![0xab, u32::MAX];
+        assert!(end.to_string().ends_with(" shop web1 5 - 9 000000ab,ffffffff"));
         assert_eq!(End::parse(&end.to_string()), Some(end));
     }
 

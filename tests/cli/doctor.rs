@@ -111,10 +111,11 @@ fn a_test_record_changes_no_verdict_and_adds_no_run() {
         let dir = env.receiver_dir(0);
         let receiver = ReceiverProcess::start(&dir, &[]);
         let verify = || {
-            let output = logdrive(&["verify", "--strict", "--json", dir.to_str().unwrap()]);
-            assert!(output.status.success(), "{output:?}");
+            let output = logdrive(&["verify", "--json", dir.to_str().unwrap()]);
             let result: Value = serde_json::from_slice(&output.stdout).unwrap();
-            assert_eq!(result["complete"], true, "it corresponds to the exit code");
+            let is_complete = result["verdict"] == "complete";
+            assert_eq!(output.status.code(), Some(if is_complete { 0 } else { 3 }), "{output:?}");
+            assert_eq!(result["complete"], is_complete);
             ["verdict", "instances", "records"].map(|field| result[field].clone())
         };
         let url = env.url_with_scheme(scheme, &[receiver.address], "");

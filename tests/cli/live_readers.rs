@@ -93,7 +93,8 @@ fn readers_skip_nothing_and_find_no_damage() {
                     assert!(output.status.success());
                 }
                 let output = logdrive(&["verify", names[0], names[1]]);
-                assert!(output.status.success(), "{output:?}");
+                // Nothing is missing, but the run has no end.
+                assert_eq!(output.status.code(), Some(3), "{output:?}");
                 deleted_end(&dirs) > before
             });
         }

@@ -55,7 +55,7 @@ fn deletion_by_retention_is_logged_and_explained_by_verify() {
     wait::until("the segment is deleted", || !segment.exists());
     let (_, log) = receiver.terminate();
     assert!(log.contains(&format!("INFO retention: deleted {bytes} bytes")), "{log}");
-    assert_prints(&logdrive(&["verify", dir.to_str().unwrap()]), 1, "deletion by retention");
+    assert_prints(&logdrive(&["verify", dir.to_str().unwrap()]), 3, "deletion by retention");
 }
 
 #[test]

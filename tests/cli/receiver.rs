@@ -277,7 +277,7 @@ fn write_failure_returns_storage_error_and_starts_a_new_segment() {
         assert!(printed[0].contains("topic t: File too large"), "{summary}");
         let dir = dir.to_str().unwrap();
         let verified = logdrive(&["verify", dir]);
-        assert!(verified.status.success(), "{verified:?}");
+        assert_eq!(verified.status.code(), Some(3), "it lacks only its end: {verified:?}");
         let expected: Vec<_> = (0..5000).map(|n| BatchSpec::of(0, 0).value(n)).collect();
         assert_eq!(cat(&[dir]), expected);
     }

@@ -54,7 +54,7 @@ fn all_receivers_and_topics_are_read_and_one_that_is_down_is_named() {
 
     second.terminate();
     let (code, found) = verify(&url, &[]);
-    assert_eq!((code, &found["verdict"]), (Some(1), &json!("unknown")), "{found}");
+    assert_eq!((code, &found["verdict"]), (Some(3), &json!("unknown")), "{found}");
     assert_eq!([&found["missing"], &found["unchecked"]], [0, 10]);
     assert_eq!(found["unreachable"][0]["source"], two.to_string());
     let (code, lines, stderr) = cat(&url);
@@ -69,7 +69,7 @@ fn a_receiver_with_two_names_is_read_once() {
     client.info("paid");
     client.close(wait::TIMEOUT).unwrap();
     let url = format!("receivers://localhost:{},{}/app", receiver.address.port(), receiver.address);
-    let (code, found) = verify(&url, &["--strict", "--since", "1h", "--name", "shop"]);
+    let (code, found) = verify(&url, &["--since", "1h", "--name", "shop"]);
     assert_eq!((code, &found["records"]), (Some(0), &json!(1)), "{found}");
 }
 
@@ -122,7 +122,7 @@ fn the_status_page_names_the_hosts_and_receivers_at_fault() {
     let [up, down, metrics] = [(); 3].map(|()| reserved_address());
     let _receiver = start(&env, 0, up);
     let client = env.client(&[up], "name=shop");
-    client.log(logdrive::Severity::Info, vec![b'x'; 1 << 20]).unwrap_err();
+    client.log(logdrive::Severity::Info, vec![0; 1 << 20]).unwrap_err();
     client.close(wait::TIMEOUT).unwrap();
 
     let url = format!("receivers://{up},{down}/app");

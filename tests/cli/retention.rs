@@ -6,7 +6,7 @@ use std::time::SystemTime;
 
 use serde_json::{Value, json};
 
-use crate::health::{banners, kinds, stdout};
+use crate::health::{banners, kinds};
 use crate::support::test_env::TestEnv;
 use crate::support::{BatchSpec, Client, ReceiverProcess, is_ready, reserved_address, wait};
 
@@ -54,12 +54,15 @@ fn check_loss_beside_retention(topics: [&str; 3], first: u64) {
     let _receiver = ReceiverProcess::start(&dir, &["--keep", "1d"]);
     wait::until("it is deleted", || !old.exists());
     let verify = || -> Value {
-        serde_json::from_str(&stdout(&["verify", "--json", dir.to_str().unwrap()])).unwrap()
+        serde_json::from_slice(
+            &crate::support::logdrive(&["verify", "--json", dir.to_str().unwrap()]).stdout,
+        )
+        .unwrap()
     };
-    assert_eq!(verify()["complete"], true);
+    assert_eq!(verify()["verdict"], "unknown", "it lacks only its end");
     fs::remove_file(audit).unwrap();
     let account = verify();
-    assert_eq!(account["complete"], false);
+    assert_eq!(account["verdict"], "incomplete");
     assert_eq!(account["instances"][0]["gaps"], json!([{"first": first, "count": 10}]));
     assert_eq!(account["instances"][0]["deleted"], 10);
 }

@@ -134,7 +134,7 @@ fn a_flush_after_which_threads_could_log_is_no_end() {
     assert_eq!(replace_container(&env, receiver.address, "leave"), None);
 
     env.drain(&url(&env, receiver.address));
-    assert_eq!(run("verify", &[env.receiver_dir(0)], &["--strict"]).0, Some(1));
+    assert_eq!(run("verify", &[env.receiver_dir(0)], &[]).0, Some(3));
 }
 
 #[test]

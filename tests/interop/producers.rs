@@ -76,7 +76,7 @@ fn check(peer: &Peer) {
     let total = RECORDS * peer.codecs.len() * 2;
     let verified = logdrive(&["verify", "--json", path]);
     let text = String::from_utf8(verified.stdout).unwrap();
-    assert!(verified.status.success(), "{text}");
+    assert!(text.contains(r#""verdict":"empty""#), "they have no numbers to verify: {text}");
     assert!(text.contains(&format!("\"records\":{total},\"duplicates\":0}}")), "{text}");
 }
 

@@ -211,12 +211,25 @@ pub fn assert_same_lines(found: &[Vec<u8>], expected: &[Vec<u8>]) {
     );
 }
 
-/// Fails unless `logdrive verify` succeeds, and returns its JSON output.
+/// Fails unless `logdrive verify` finds records, and none that is corrupt or absent without a
+/// report. Returns its JSON output.
 pub fn verify(dirs: &[PathBuf]) -> String {
     let (code, out) = run("verify", dirs, &["--json"]);
     let text = String::from_utf8(out).unwrap();
-    assert_eq!(code, Some(0), "verify says {text}");
+    let has_verdict = |verdict: &&str| text.contains(&format!(r#""verdict":"{verdict}""#));
+    let verdict = ["complete", "lost", "unknown"].into_iter().find(has_verdict);
+    assert!(verdict.is_some() && code == verdict.map(verify_status), "verify says {text}");
     text
+}
+
+/// Returns the exit status of `logdrive verify` for a `verdict` of its JSON output.
+pub fn verify_status(verdict: &str) -> i32 {
+    match verdict {
+        "complete" => 0,
+        "lost" | "incomplete" => 1,
+        "unknown" | "empty" => 3,
+        _ => panic!("{verdict} is no verdict"),
+    }
 }
 
 /// Runs a `logdrive` subcommand on `dirs`, and returns its exit code and standard output.

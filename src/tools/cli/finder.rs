@@ -171,7 +171,7 @@ impl Finder {
              If the service has another spool.dir, pass it. If it has another user, be that user.\n\
              This does not show that nothing was lost: a reboot erases the rings, and any spool \
              outside a spool.dir.\n\
-             To check what receivers have, run `logdrive verify --strict {name}DIR`.",
+             To check what receivers have, run `logdrive verify {name}DIR`.",
             Vec::from_iter(shown.chain(more)).join(", "),
         )
     }

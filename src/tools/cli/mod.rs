@@ -91,6 +91,8 @@ pub(crate) enum Outcome {
     Good,
     /// Records are missing or damaged, or a check failed.
     Bad,
+    /// No problem was found, but one cannot be ruled out.
+    Unknown,
 }
 
 /// Parses the arguments of the process and runs the subcommand.
@@ -135,6 +137,7 @@ pub fn main() -> ExitCode {
     match outcome {
         Ok(Outcome::Good) => ExitCode::SUCCESS,
         Ok(Outcome::Bad) => ExitCode::from(1),
+        Ok(Outcome::Unknown) => ExitCode::from(3),
         Err(error) => {
             stdio::remark(format_args!("logdrive: {error}"));
             ExitCode::from(2)

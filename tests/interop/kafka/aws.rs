@@ -98,7 +98,10 @@ fn msk_gets_each_line_once_and_the_tools_log_in_too() {
     );
     ship(&env, &format!("receivers://{}/relayed", relay.address), &[]);
     wait::until("it is relayed", || succeed(&env, &["cat", url], &variables).contains("record\n"));
-    succeed(&env, &["verify", url], &variables);
+    // Without `watermarks.topic`, the tails are unknown.
+    let mut verify = Command::new(env!("CARGO_BIN_EXE_logdrive"));
+    let verified = verify.env_clear().envs(variables).args(["verify", url]).output().unwrap();
+    assert_eq!(verified.status.code(), Some(3), "{verified:?}");
     diagnose(&env, &format!("{url}&aws.region=us-east-1"), &variables, "and the region");
 }
 

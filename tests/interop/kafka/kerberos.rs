@@ -115,7 +115,7 @@ fn every_tool_logs_in_with_a_keytab_or_a_ticket_cache() {
     let cache = fs::read(kdc.file("cache")).unwrap();
     check_hanging_kdc(&kdc, &url);
     assert_prints(&mut logdrive(&kdc, &kdc.env, &["cat", &url]), true, "relayed");
-    assert_prints(&mut logdrive(&kdc, &kdc.env, &["verify", &url]), true, "records");
+    assert_prints(&mut logdrive(&kdc, &kdc.env, &["verify", &url]), false, "set watermarks.topic");
     assert_eq!(fs::read(kdc.file("cache")).unwrap(), cache);
 
     let mut arrived =

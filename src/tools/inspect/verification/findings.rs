@@ -118,14 +118,6 @@ impl Findings {
         self.account.instances.iter().zip(&self.profiles)
     }
 
-    /// Returns whether records exist, none is corrupt, and every gap is explained.
-    pub(crate) fn is_complete(&self) -> bool {
-        self.has_name
-            && self.has_data()
-            && !self.is_partial()
-            && self.verdict() != Verdict::Incomplete
-    }
-
     /// Returns whether all servers were read, and have nothing but a test record of `doctor`.
     pub(crate) fn has_only_test_record(&self) -> bool {
         self.has_test_record
@@ -162,8 +154,19 @@ impl Findings {
         self.store.is_kafka()
     }
 
-    /// Returns the end of the period, or the last end if no run is live by then.
+    /// Returns whether the verdict holds only up to [`Findings::covered_until_ms`].
+    pub(crate) fn has_time_limit(&self) -> bool {
+        !self.period.is_all_time() || self.totals.live_runs > 0
+    }
+
+    /// Returns the end of the period, or the last end if no run is live by then. Without a period,
+    /// it is the time up to which all running runs were heard of.
     pub(crate) fn covered_until_ms(&self) -> i64 {
+        if self.period.is_all_time() {
+            let running = self.profiles.iter().filter(|profile| profile.is_live);
+            return running.filter_map(|profile| profile.heard_ms).min().unwrap_or(i64::MAX);
+        }
+
         // A run without a name does not show that the service in question is running.
         let named = self.name.as_ref().and_then(|name| self.services.get(name));
         named.unwrap_or(&self.totals).no_run_since_ms().unwrap_or(self.period.until_ms)
@@ -200,13 +203,6 @@ impl Findings {
         if is_empty { Verdict::Empty } else { verdict }
     }
 
-    /// Returns whether silent runs are all that keeps the verdict from being complete.
-    pub(crate) fn lacks_only_ends(&self) -> bool {
-        let Counts { pauses, expired_tails, unchecked, .. } = self.totals;
-        let has_other_doubts = self.is_partial() || pauses + expired_tails + unchecked > 0;
-        self.verdict() == Verdict::Unknown && !has_other_doubts
-    }
-
     /// Returns the verdict for one of the `services`.
     pub(crate) fn verdict_of(&self, service: &Counts) -> Verdict {
         let verdict = self.verdict_by(service);
@@ -224,7 +220,7 @@ impl Findings {
     }
 
     fn verdict_by(&self, counts: &Counts) -> Verdict {
-        let doubts = [counts.pauses, counts.silent(), counts.expired_tails, counts.unchecked];
+        let doubts = [counts.pauses, counts.silent(), counts.unknown_tails(), counts.unchecked];
         if counts.missing > 0 || counts.beyond > 0 || !self.account.damaged.is_empty() {
             Verdict::Incomplete
         } else if counts.lost > 0 || counts.refused > 0 {

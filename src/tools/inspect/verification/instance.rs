@@ -46,6 +46,7 @@ impl Summary for Dated {
 pub(super) struct InstanceTally {
     pub name: String,
     pub host: String,
+    servers: Vec<u32>,
     /// How many records the user says that it has logged.
     pub expected: Option<u64>,
     /// The record numbers of its reports of refused log calls.
@@ -83,6 +84,10 @@ impl InstanceTally {
         if self.name.is_empty() || (is_own && !end.name.is_empty()) {
             self.name.clone_from(&end.name);
             self.host.clone_from(&end.host);
+        }
+
+        if self.servers.is_empty() {
+            self.servers.clone_from(&end.servers);
         }
 
         self.note_mention(ends::time_of(end));
@@ -208,6 +213,10 @@ impl InstanceTally {
     /// From now on, records can fill gaps but cannot create new ones.
     pub(super) fn freeze(&mut self) {
         self.frozen_end = Some(self.known_end());
+    }
+
+    pub(super) fn unfreeze(&mut self) {
+        self.frozen_end = None;
     }
 
     fn unless_frozen(&self, end: u64) -> u64 {
@@ -366,7 +375,7 @@ impl InstanceTally {
         if self.is_past(scope) {
             let numbers = u64::MAX..u64::MAX;
             let account = self.account(instance, &numbers, &[], &[]);
-            let profile = self.profile(&account, numbers.start, period);
+            let profile = self.profile(&account, numbers.start, scope);
             return (profile.lost_earlier > 0).then_some((account, profile));
         }
 
@@ -377,7 +386,7 @@ impl InstanceTally {
         let mut absent = ranges::without(std::slice::from_ref(&numbers), self.received.ranges());
         let expired = self.expired(instance, &absent, scope);
         let mut account = self.account(instance, &numbers, &absent, &expired);
-        let mut profile = self.profile(&account, numbers.start, period);
+        let mut profile = self.profile(&account, numbers.start, scope);
         if scope.is_partial {
             // The receiver that could not be read may have them.
             profile.unchecked = std::mem::take(&mut account.missing);
@@ -409,7 +418,7 @@ impl InstanceTally {
         if profile.ending == Ending::Known || profile.is_live {
             return Tail::Known;
         }
-        // Only an end completes a whole run, whatever the reason for its absence.
+        // Only an end completes a whole run that is not running, whatever the reason for its absence.
         if scope.period.is_all_time() {
             return Tail::Silent;
         }
@@ -514,17 +523,26 @@ impl InstanceTally {
         }
     }
 
-    fn profile(&self, account: &InstanceAccount, first: u64, period: Period) -> Profile {
+    fn profile(&self, account: &InstanceAccount, first: u64, scope: &Scope<'_>) -> Profile {
+        let period = scope.period;
+        let ending = self.ending(account, period);
+        let is_live = if period.is_all_time() {
+            ending == Ending::Unknown && self.heard_ms() > Some(scope.running_ms)
+        } else {
+            is_after(self.heard_ms(), period)
+        };
+
         let after_ms = self.ends.first_after(period).map(|after| after.time_ms);
         Profile {
             name: self.name.clone(),
             host: self.host.clone(),
+            servers: self.servers.clone(),
             last_ms: self.last_ms,
-            ending: self.ending(account, period),
+            ending,
             refused: self.refusals.counts(period, after_ms),
             heard_ms: self.heard_ms(),
             has_watermarks: self.ends.heard_ms.is_some(),
-            is_live: is_after(self.heard_ms(), period),
+            is_live,
             logged: Some(self.known_end().saturating_sub(self.refusal_reports.len() as u64)),
             lost_earlier: self.losses.earlier(first, period),
             lost_file_bytes: self.losses.file_bytes(period),

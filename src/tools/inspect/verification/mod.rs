@@ -93,7 +93,7 @@ pub(crate) struct Period {
 }
 
 impl Period {
-    /// Checks whole instances. Only one that has ended can be complete.
+    /// Checks whole instances. One that is running is checked as far as it was heard of.
     pub(crate) const ALL_TIME: Self = Self { since_ms: i64::MIN, until_ms: i64::MAX };
 
     pub(crate) fn is_all_time(self) -> bool {
@@ -108,6 +108,8 @@ impl Period {
 /// What the result for an instance depends on, besides its own records, ends and watermarks.
 struct Scope<'a> {
     period: Period,
+    /// Without a period, an instance that was heard of after this time is running.
+    running_ms: i64,
     /// An instance without an end that was heard of since this time may have run in the period.
     alive_ms: i64,
     /// So may one that has sent a watermark since this time.

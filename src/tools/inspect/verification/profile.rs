@@ -43,6 +43,8 @@ pub(crate) struct Profile {
     pub name: String,
     /// The same for the host.
     pub host: String,
+    /// As in [`End`](crate::primitives::end::End).
+    pub servers: Vec<u32>,
     /// The time of the newest record that was read.
     pub last_ms: Option<i64>,
     pub ending: Ending,
@@ -52,7 +54,7 @@ pub(crate) struct Profile {
     pub heard_ms: Option<i64>,
     pub has_watermarks: bool,
     pub tail: Tail,
-    /// Whether it was heard of after the period.
+    /// Whether it was heard of after the period. Without one, whether it is still running.
     pub is_live: bool,
     /// How many records it is known to have logged in all, unless no server has heard of it.
     pub logged: Option<u64>,

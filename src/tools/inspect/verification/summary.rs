@@ -8,7 +8,6 @@ use crate::tools::inspect::verification::pauses::Pause;
 
 /// Scripts compare this line. It is used only if nothing limits the verdict.
 pub(crate) const ALL_CLEAR: &str = "complete: nothing missing, nothing damaged";
-const NO_WATERMARKS: &str = "without watermarks.topic";
 
 /// Returns the line, or `None` if there was nothing to verify.
 pub(crate) fn line(findings: &Findings) -> Option<String> {
@@ -55,6 +54,9 @@ pub(crate) fn line(findings: &Findings) -> Option<String> {
     }
     if findings.totals.silent() > 0 {
         parts.push(silence(findings));
+    }
+    if findings.totals.unreported_tails > 0 {
+        parts.push(unknown_tails(findings.totals.unreported_tails));
     }
     if findings.totals.expired_tails > 0 {
         let runs = counted(findings.totals.expired_tails, "run");
@@ -140,7 +142,7 @@ pub(crate) fn pause(pause: &Pause) -> String {
 fn complete(findings: &Findings) -> String {
     let limit = outages(findings);
 
-    if !findings.period.is_all_time() {
+    if findings.has_time_limit() {
         let until = UtcMillis(findings.covered_until_ms());
         format!("complete up to {until}: {}{limit}", scope(findings))
     } else if limit.is_empty() {
@@ -166,19 +168,21 @@ fn complete_in_kafka(findings: &Findings) -> String {
         limits += &format!("; watermarks before {time} have expired, which may hide a hung run");
     }
 
-    if findings.period.is_all_time() {
+    if !findings.has_time_limit() {
         return format!("complete{from}: no gaps {scope}{limits}");
     }
-    let times = format!("{from} up to {}", UtcMillis(until_ms));
-    match findings.totals.unreported_tails {
-        0 if findings.store.has_watermarks() => format!("complete{times}: no gaps {scope}{limits}"),
-        0 => format!("complete{times}: no gaps {scope}; {NO_WATERMARKS}, others cannot be known"),
-        count => format!("no gaps{times} {scope}; {}{limits}", unknown_tails(count)),
+    if !findings.store.has_watermarks() {
+        limits += "; without watermarks.topic, others cannot be known";
     }
+    format!("complete{from} up to {}: no gaps {scope}{limits}", UtcMillis(until_ms))
 }
 
 fn unknown_tails(count: u64) -> String {
-    format!("{NO_WATERMARKS}, the tail of {} cannot be known in Kafka", counted(count, "run"))
+    let runs = counted(count, "run");
+    format!(
+        "the tail of {runs} cannot be known in Kafka: set watermarks.topic for the clients and for \
+         verify"
+    )
 }
 
 fn silence(findings: &Findings) -> String {

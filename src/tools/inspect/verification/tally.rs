@@ -300,6 +300,13 @@ impl Tally {
         }
     }
 
+    pub(super) fn unfreeze(&mut self) {
+        self.is_frozen = false;
+        for of in self.instances.values_mut() {
+            of.unfreeze();
+        }
+    }
+
     /// Returns the numbers that were found again since the period last advanced.
     pub(super) fn repeated(&self) -> Repeated {
         let all = self.instances.iter().map(|(instance, of)| (*instance, of.repeated()));

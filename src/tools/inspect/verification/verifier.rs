@@ -26,7 +26,8 @@ use crate::tools::inspect::verification::profile::{Profile, Tail};
 use crate::tools::inspect::verification::source::{Source, Status, Store};
 use crate::tools::inspect::verification::tally::Tally;
 use crate::tools::inspect::verification::{
-    CLOCK_LEAD_MS_MAX, Judgement, MARGIN_MS, Period, SILENCE_MS_MAX, Scope, downtime,
+    CLOCK_LEAD_MS_MAX, Judgement, MARGIN_MS, Period, SILENCE_MS_MAX, Scope, TOLERANCE_MS, downtime,
+    ends,
 };
 
 /// A search that nothing else limits ends after this much without a missing record.
@@ -69,6 +70,7 @@ pub(crate) struct Verifier<'a> {
 /// What has been read since counting began. Times are Unix milliseconds.
 #[derive(Default)]
 struct Extent {
+    began_ms: i64,
     /// Batches are listed from `margin_ms` before `alive_ms`, and read up to `to_ms`.
     alive_ms: i64,
     margin_ms: i64,
@@ -174,6 +176,7 @@ impl<'a> Verifier<'a> {
         let expired_ms = self.expired.before_ms.unwrap_or(i64::MIN);
         let has_ends_ms = expired_ms.saturating_add(RETENTION_LEAD_MS_MAX);
         self.extent = Extent {
+            began_ms: now_ms,
             alive_ms: self.alive_ms(),
             margin_ms: MARGIN_MS,
             to_ms: last_ms.saturating_add(MARGIN_MS),
@@ -201,10 +204,25 @@ impl<'a> Verifier<'a> {
         Ok(bytes > 0)
     }
 
+    /// Like [`Verifier::refresh`], but a check of whole runs is also extended up to now. It must
+    /// not follow a refresh, which ignores the newer records.
+    pub(crate) fn extend(&mut self, now_ms: i64) -> Result<bool, SourceError> {
+        if !self.tally.period().is_all_time() {
+            return self.refresh(now_ms);
+        }
+
+        self.tally.unfreeze();
+        self.read_ends()?;
+        let has_batches = self.refresh(now_ms)?;
+        self.tally.freeze();
+        Ok(has_batches)
+    }
+
     fn read_ends(&mut self) -> Result<(), SourceError> {
         let ends_ms = self.alive_ms().saturating_sub(ENDS_MARGIN_MS).min(self.silence_start_ms());
-        // Whole runs need watermarks only for retention and outages, and in Kafka for their names.
+        // Whole runs need old watermarks only for retention and outages, and in Kafka for names.
         let counts_watermarks = !self.tally.period().is_all_time() || self.status.store.is_kafka();
+        let recent_ms = self.extent.began_ms - SILENCE_MS_MAX;
 
         self.source.read_ends(ends_ms, &mut |end, relevance| {
             // Its arrival must neither begin nor interrupt an outage.
@@ -217,7 +235,7 @@ impl<'a> Verifier<'a> {
             if self.wanted.is_none() {
                 self.expired.add_end(end);
             }
-            if counts_watermarks || !end.is_watermark() {
+            if counts_watermarks || !end.is_watermark() || ends::time_of(end) >= recent_ms {
                 self.tally.add_end(end, relevance);
             }
         })
@@ -352,8 +370,11 @@ impl<'a> Verifier<'a> {
         let unlisted_ms = has_unlisted.then_some(extent.unlisted_ms());
         // The watermarks of a run that is not overdue yet will show whether it is running.
         let due_ms = tally.now_ms() - SILENCE_MS_MAX;
+        // A run that has just been killed must not pass because its clock was a little ahead.
+        let running_ms = extent.began_ms + TOLERANCE_MS;
         let scope = Scope {
             period,
+            running_ms: if status.store.has_watermarks() { running_ms } else { i64::MAX },
             alive_ms: self.alive_ms(),
             remembered_ms: self.silence_start_ms().max(extent.has_ends_ms),
             expired,

@@ -1,11 +1,13 @@
 //! Checks one period, and waits for what is still on its way.
 
+use std::collections::BTreeSet;
 use std::error::Error;
 use std::io;
 use std::path::Path;
 use std::time::Duration;
 
 use crate::primitives::clock::Clock;
+use crate::primitives::ids::InstanceId;
 use crate::storage::inspect::source::{self};
 use crate::storage::segments::layout;
 use crate::tools::cli::commands::verify::{Arguments, on_host};
@@ -13,7 +15,7 @@ use crate::tools::cli::progress::Progress;
 use crate::tools::cli::stored::Stored;
 use crate::tools::inspect::verification::findings::Findings;
 use crate::tools::inspect::verification::outages::OutageKind;
-use crate::tools::inspect::verification::profile::Tail;
+use crate::tools::inspect::verification::profile::{Ending, Tail};
 use crate::tools::inspect::verification::verifier::Verifier;
 use crate::tools::inspect::verification::{Judgement, SILENCE_MS_MAX};
 
@@ -45,12 +47,18 @@ pub(super) fn run(
     let name = arguments.name.as_deref();
     let is_kafka = matches!(stored, Stored::Topics(_));
     let quiet_polls_max = if is_kafka { KAFKA_QUIET_POLLS_MAX } else { QUIET_POLLS_MAX };
+    // With a period, the wait also gives a dead run's successor the time to recover it.
+    let dead = if period.is_all_time() { on_host::dead_runs() } else { BTreeSet::new() };
     let mut polls = 0;
     let mut quiet_polls = 0;
     loop {
         let judgement = verifier.judge();
         let has_missing = judgement.named(name).any(|(of, _)| of.missing > 0);
-        if awaits_watermark(&judgement, name, listed_ms) && are_up(&judgement) {
+        let may_extend = polls == 0 || !period.is_all_time();
+        let awaits_runs = may_extend
+            && awaits_watermark(&judgement, name, &dead, listed_ms)
+            && are_up(&judgement);
+        if awaits_runs {
             progress.say("waiting for idle clients to report; --until 1m avoids this");
         } else if has_missing && polls < POLLS_MAX && quiet_polls < quiet_polls_max {
             progress.say("waiting for records that may be in flight");
@@ -62,13 +70,15 @@ pub(super) fn run(
 
         std::thread::sleep(POLL_INTERVAL);
         listed_ms = clock.wall_ms();
-        if verifier.refresh(listed_ms)? {
+        let has_batches =
+            if awaits_runs { verifier.extend(listed_ms)? } else { verifier.refresh(listed_ms)? };
+        if has_batches {
             quiet_polls = 0;
         }
     }
 
     let mut judgement = verifier.conclude()?;
-    if !is_kafka && (arguments.strict || name.is_some()) {
+    if !is_kafka {
         on_host::add_unheard(&mut judgement, verifier, name);
     }
     Ok(Findings::new(judgement, name))
@@ -83,15 +93,24 @@ fn check_is_of_receiver(dir: &Path) -> io::Result<()> {
 }
 
 /// Returns whether the next watermark of some run was not overdue yet at `listed_ms`.
-fn awaits_watermark(judgement: &Judgement, name: Option<&str>, listed_ms: i64) -> bool {
-    if judgement.period.is_all_time() || !judgement.store.has_watermarks() {
+fn awaits_watermark(
+    judgement: &Judgement,
+    name: Option<&str>,
+    dead: &BTreeSet<InstanceId>,
+    listed_ms: i64,
+) -> bool {
+    if !judgement.store.has_watermarks() {
         return false;
     }
 
-    let recent = listed_ms - SILENCE_MS_MAX..=judgement.period.until_ms;
-    let open = judgement.named(name).filter(|(_, profile)| profile.tail != Tail::Known);
-    let mut times = open.filter_map(|(_, profile)| profile.heard_ms);
-    times.any(|heard_ms| recent.contains(&heard_ms))
+    let period = judgement.period;
+    let recent = listed_ms - SILENCE_MS_MAX..=period.until_ms;
+    judgement.named(name).any(|(of, profile)| {
+        // No watermark can complete a whole run that has lost its rings.
+        let may_complete = !period.is_all_time() || profile.ending == Ending::Unknown;
+        let is_open = profile.tail != Tail::Known && may_complete && !dead.contains(&of.instance);
+        is_open && profile.heard_ms.is_some_and(|heard_ms| recent.contains(&heard_ms))
+    })
 }
 
 fn are_up(judgement: &Judgement) -> bool {

@@ -12,9 +12,6 @@ use crate::tools::inspect::verification::findings::Findings;
 use crate::tools::inspect::verification::profile::{Ending, Profile, Tail};
 
 const UNKNOWN_HOST: &str = "an unknown host";
-const WHY_UNKNOWN: &str = "The process is still running, or was killed or could not deliver and \
-    nobody has recovered it. To check running processes, give a period, such as --since 1h \
-    --until 1m.";
 const WHY_SILENT: &str = "The process hangs, cannot deliver, or was killed and nobody has \
     recovered it. An idle one also falls silent with an old logdrive, or if its clock is behind.";
 const WHY_RINGS_LOST: &str = "Its rings were lost or damaged, as in a reboot or with a container, \
@@ -134,7 +131,7 @@ fn describe(kind: Kind, name: &str, affected: &Affected<'_>, findings: &Findings
         Kind::Paused => ("sources unread", vec![WHY_PAUSED.to_owned()]),
         Kind::Killed => ("killed", vec![WHY_KILLED.to_owned()]),
         Kind::Unchecked => ("records unchecked", vec![WHY_UNCHECKED.to_owned()]),
-        Kind::UnknownTail => ("tail unknown", for_unknown_tails(runs, findings)),
+        Kind::UnknownTail => ("tail unknown", for_unknown_tails(runs)),
     };
     Fault { title: format!("{what} on {hosts}"), advice }
 }
@@ -192,7 +189,7 @@ fn for_silence(runs: &[Run<'_>], drain: String, findings: &Findings) -> Vec<Stri
 
     let open = Vec::from_iter(runs.iter().filter(|(_, it)| it.ending == Ending::Unknown));
     if !open.is_empty() {
-        advice.push(if is_all_time { WHY_UNKNOWN } else { WHY_SILENT }.to_owned());
+        advice.push(WHY_SILENT.to_owned());
     }
     // A run that no server has heard of was found on this host.
     if !open.is_empty() || runs.iter().any(|(_, profile)| profile.logged.is_none()) {
@@ -217,17 +214,13 @@ fn for_silence(runs: &[Run<'_>], drain: String, findings: &Findings) -> Vec<Stri
     advice
 }
 
-fn for_unknown_tails(runs: &[Run<'_>], findings: &Findings) -> Vec<String> {
+fn for_unknown_tails(runs: &[Run<'_>]) -> Vec<String> {
     let mut advice = Vec::new();
     if runs.iter().any(|(_, profile)| profile.tail == Tail::Expired) {
         advice.push(WHY_EXPIRED.to_owned());
     }
     if runs.iter().any(|(_, profile)| profile.tail != Tail::Expired) {
         advice.push(WHY_UNREPORTED.to_owned());
-    }
-    if findings.period.is_all_time() {
-        let text = "To check only for gaps, give a period, such as --since 1h --until 1m.";
-        advice.push(text.to_owned());
     }
     advice
 }

@@ -1,4 +1,4 @@
-//! The result as JSON. Released fields keep their names and meaning.
+//! The result as JSON.
 
 use std::io;
 
@@ -49,7 +49,7 @@ impl<'a> AccountJson<'a> {
         let account = &findings.account;
         let period = findings.period;
         Self {
-            complete: findings.is_complete() || findings.has_only_test_record(),
+            complete: findings.verdict() == Verdict::Complete,
             verdict: findings.verdict(),
             covers: summary::coverage(findings),
             period: (!period.is_all_time()).then(|| PeriodJson::new(findings)),

@@ -1,10 +1,12 @@
-//! Adds the runs on this host that no receiver has heard of, such as a job within an outage.
+//! What the slots on this host say: which runs are dead, and which ones no receiver has heard of,
+//! such as a job within an outage.
 
 use std::collections::BTreeSet;
 
-use crate::config::Destination;
 use crate::outputs::transport::host;
 use crate::primitives::clock::unix_ms;
+use crate::primitives::end::server_hashes;
+use crate::primitives::ids::InstanceId;
 use crate::record::line;
 use crate::storage::inspect::spool;
 use crate::storage::slots::{Contents, FoundSlot, Owner};
@@ -14,7 +16,13 @@ use crate::tools::inspect::verification::profile::{Ending, Profile, Tail};
 use crate::tools::inspect::verification::verifier::Verifier;
 use crate::tools::inspect::verification::{Judgement, Period};
 
-/// Adds an instance with an unknown end for each such run of the service `name`. Without a name,
+/// Returns the runs from which no further watermark can come.
+pub(super) fn dead_runs() -> BTreeSet<InstanceId> {
+    let slots = Finder::for_service(None).slots();
+    slots.iter().filter(|slot| slot.owner == Owner::Dead).map(|slot| slot.instance).collect()
+}
+
+/// Adds an instance with an unknown end for each unheard run of the service `name`. Without a name,
 /// the services are those that the receivers know.
 pub(super) fn add_unheard(judgement: &mut Judgement, verifier: &Verifier<'_>, name: Option<&str>) {
     let Judgement { period, account, profiles, .. } = judgement;
@@ -29,10 +37,8 @@ pub(super) fn add_unheard(judgement: &mut Judgement, verifier: &Verifier<'_>, na
             continue;
         }
 
-        let is_for_receivers =
-            slot.destination.as_ref().map_or(slot.has_lost_spool(), Destination::is_receivers);
         let is_heard_of = account.instances.iter().any(|of| of.instance == slot.instance);
-        if !is_for_receivers || is_heard_of {
+        if is_heard_of || !is_for_these_receivers(&slot, profiles) {
             continue;
         }
 
@@ -49,6 +55,17 @@ pub(super) fn add_unheard(judgement: &mut Judgement, verifier: &Verifier<'_>, na
             });
         }
     }
+}
+
+/// Returns false for a slot with other addresses than those by which the runs of its service, among
+/// `profiles`, have reached these receivers.
+fn is_for_these_receivers(slot: &FoundSlot, profiles: &[Profile]) -> bool {
+    let Some(destination) = &slot.destination else { return slot.has_lost_spool() };
+    let of_service = profiles.iter().filter(|profile| profile.name == slot.service());
+    let known = BTreeSet::from_iter(of_service.flat_map(|profile| &profile.servers));
+
+    let is_known = server_hashes(destination.places()).iter().any(|hash| known.contains(hash));
+    destination.is_receivers() && (is_known || known.is_empty())
 }
 
 /// Returns whether the run of `slot` may have logged in `period`. When it ended is not recorded.

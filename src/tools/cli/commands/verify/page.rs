@@ -44,9 +44,6 @@ fn row(name: &str, counts: &Counts, faults: Vec<Fault>, findings: &Findings) -> 
         (Verdict::Lost, _) => ("down", "LOST"),
         (Verdict::Unknown, _) => ("degraded", "UNKNOWN"),
         (Verdict::Complete | Verdict::Empty, Some(text)) => ("neutral", text.as_str()),
-        (Verdict::Complete, None) if counts.unknown_tails() > 0 => {
-            ("neutral", "no gaps, tail unknown")
-        }
         (Verdict::Complete, None) if counts.live_runs > 0 => ("up", "complete"),
         (Verdict::Complete | Verdict::Empty, None) => ("neutral", "no run"),
     };

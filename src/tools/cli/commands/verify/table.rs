@@ -8,7 +8,7 @@ use crate::primitives::plural::counted;
 use crate::tools::cli::commands::verify::{faults, limits};
 use crate::tools::inspect::account::{Account, Damage, InstanceAccount};
 use crate::tools::inspect::verification::findings::Findings;
-use crate::tools::inspect::verification::profile::{Ending, Profile, Tail};
+use crate::tools::inspect::verification::profile::{Ending, Profile};
 use crate::tools::inspect::verification::source::Store;
 use crate::tools::inspect::verification::{Period, summary};
 
@@ -29,8 +29,7 @@ const FIRST_NUMBER: usize = 5;
 /// One instance, or the complete instances of one name.
 type Group<'a> = Vec<(&'a InstanceAccount, &'a Profile)>;
 
-/// `advice` is shown last before the verdict.
-pub(super) fn text(findings: &Findings, advice: Option<String>) -> Result<String, fmt::Error> {
+pub(super) fn text(findings: &Findings) -> Result<String, fmt::Error> {
     let mut out = String::new();
     let account = &findings.account;
     let Account { files, batches, records, bytes, .. } = account;
@@ -59,7 +58,7 @@ pub(super) fn text(findings: &Findings, advice: Option<String>) -> Result<String
 
     write_faults(&mut out, findings)?;
     write_ended_services(&mut out, findings)?;
-    for paragraph in limits::of(findings).into_iter().chain(advice) {
+    for paragraph in limits::of(findings) {
         writeln!(out, "\n{paragraph}")?;
     }
 
@@ -121,10 +120,7 @@ fn groups(findings: &Findings) -> Vec<Group<'_>> {
 
 fn is_complete(of: &InstanceAccount, profile: &Profile) -> bool {
     let has_faults = of.lost > 0 || of.missing > 0 || of.beyond > 0;
-    !profile.is_silent()
-        && profile.tail != Tail::Expired
-        && profile.refused.is_empty()
-        && !has_faults
+    !profile.is_silent() && !profile.has_unknown_tail() && profile.refused.is_empty() && !has_faults
 }
 
 fn write_table(out: &mut String, groups: &[Group<'_>], period: Period) -> fmt::Result {
@@ -192,14 +188,10 @@ fn cells(group: &Group<'_>, period: Period) -> [String; HEAD.len()] {
 
 fn state(group: &Group<'_>, period: Period) -> &'static str {
     let is_silent = group.iter().any(|(_, profile)| profile.is_silent());
-    if period.is_all_time() {
-        return if is_silent { "UNKNOWN" } else { "known" };
-    }
-
     if is_silent {
-        "SILENT"
+        if period.is_all_time() { "UNKNOWN" } else { "SILENT" }
     } else if group.iter().all(|(_, profile)| profile.ending == Ending::Known) {
-        "ended"
+        if period.is_all_time() { "known" } else { "ended" }
     } else if group.iter().any(|(_, profile)| profile.has_unknown_tail()) {
         "unknown"
     } else {
