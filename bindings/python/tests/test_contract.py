@@ -243,10 +243,10 @@ def without_native_module(programs):
     return run
 
 
-def test_an_unloadable_native_module_falls_back_to_the_console(without_native_module, down):
-    stderr = without_native_module(f"""
+def test_the_console_needs_no_native_module(without_native_module):
+    stderr = without_native_module("""
         import logdrive
-        log = logdrive.Client({down!r}, redact="password")
+        log = logdrive.Client("stdout://", redact="password")
         log.info("got", 3, password="sesame", user=dict(password="sesame"))
         log = logdrive.Client("memory://", fail_fast=True)
         assert log.info("kept") and log.take_records()[0].text == "kept"
@@ -259,7 +259,7 @@ def test_an_unloadable_native_module_falls_back_to_the_console(without_native_mo
 def test_an_unloadable_native_module_reports_no_success(without_native_module, down):
     without_native_module(f"""
         import logging, logdrive
-        log = logdrive.Client({down!r})
+        log = logdrive.Client({down!r}, fail_fast=False)
         assert log.info("direct") is False and log.stream("audit").info("by a stream") is False
         logging.getLogger().addHandler(logdrive.Handler(log))
         logging.error("by a handler")
@@ -268,7 +268,7 @@ def test_an_unloadable_native_module_reports_no_success(without_native_module, d
         assert (stats["accepted"], stats["delivered"], stats["refused"]) == (0, 0, dict(unavailable=3)), stats
         assert [problem["kind"] for problem in log.health()[0]["problems"]] == ["unavailable"]
         assert log.close(1) is False
-        assert "_native.abi3.so" in log.failure and logdrive.Client({down!r}).failure == log.failure
+        assert "_native.abi3.so" in log.failure and logdrive.Client().failure == log.failure
     """)
 
 
@@ -278,21 +278,34 @@ def test_an_import_from_a_zip_file_names_that_cause(without_native_module, progr
         import sys
         sys.path.insert(0, {archive!r})
         import logdrive
-        logdrive.Client({down!r})
+        logdrive.Client("stdout://")
     """)
     assert f"cannot load it from the zip file {archive}" in stderr
 
 
-def test_fail_fast_raises_if_the_native_module_cannot_be_loaded(without_native_module, down):
-    with logdrive.Client(down, fail_fast=True) as log:
+def test_a_file_or_server_raises_without_the_native_module(without_native_module, down):
+    with logdrive.Client(down) as log:
         assert log.failure is None
         pickled = pickle.dumps(log)
     stderr = without_native_module(f"""
-        import pickle, logdrive
+        import os, pickle, logdrive
+        def handler_with(variable):
+            os.environ[variable] = "http://127.0.0.1:1"
+            try:
+                logdrive.Handler()
+            finally:
+                del os.environ[variable]
         for opens in [
-            lambda: logdrive.Client({down!r}, fail_fast=True),
-            lambda: logdrive.Handler({down!r}, fail_fast=True),
+            lambda: logdrive.Client({down!r}),
+            lambda: logdrive.Client("stdout://", destination_central={down!r}),
+            lambda: logdrive.Client("stdout://", fail_fast=True),
+            lambda: logdrive.Handler({down!r}),
+            lambda: logdrive.Handler("app.log"),
+            lambda: logdrive.follow({down!r}),
+            lambda: logdrive.basicConfig({down!r}),
             lambda: pickle.loads({pickled!r}),
+            lambda: handler_with("LOGDRIVE_DESTINATION_CENTRAL"),
+            lambda: handler_with("OTEL_EXPORTER_OTLP_ENDPOINT"),
         ]:
             try:
                 opens()

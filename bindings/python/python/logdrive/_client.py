@@ -38,12 +38,15 @@ class Client(_native.Client):
     Threads and files are created by the first record, so a client can be opened before a fork. It is
     closed by `close`, a `with` block or garbage collection, and flushed at exit.
 
-    Raises ConfigurationError or StorageError. With `fail_fast=True`, it raises UnavailableError
-    instead of opening a client that has a `failure`.
+    Raises ConfigurationError or StorageError. If the native module does not load on Linux, it raises
+    UnavailableError, unless the only destination is the console. `fail_fast=True` raises for the console
+    too, and `fail_fast=False` always opens a client that has a `failure`.
     """
 
     __slots__ = ("_opened_with",)
     _opened_with: tuple[str | None, dict[str, Any]]
+    # Set only on a client that has a `failure`.
+    _needs_native_module: bool
     _is_shared = False
 
     def __new__(
@@ -52,15 +55,18 @@ class Client(_native.Client):
         /,
         *,
         on_warning: _Callback | None = None,
-        fail_fast: bool = False,
+        fail_fast: bool | None = None,
         **options: Any,
     ) -> _Self:
         # A warning reaches only one callback, so clients with different ones are not shared.
         client = super().__new__(cls, url, id(on_warning) if cls._is_shared else None, **options)
-        if fail_fast and client.failure is not None:
-            raise UnavailableError(f"cannot load the native module: {client.failure}")
+        if client.failure is not None:
+            must_fail = client._needs_native_module if fail_fast is None else fail_fast
+            if must_fail:
+                raise UnavailableError(f"cannot load the native module: {client.failure}")
+
         options.pop("_before_opening", None)
-        client._opened_with = (url, {**options, "fail_fast": True} if fail_fast else options)
+        client._opened_with = (url, options if fail_fast is None else {**options, "fail_fast": fail_fast})
         client._on_warning = on_warning
         _exit.watch(client)
         return client
@@ -71,7 +77,7 @@ class Client(_native.Client):
         /,
         *,
         on_warning: _Callback | None = None,
-        fail_fast: bool = False,
+        fail_fast: bool | None = None,
         **options: Any,
     ) -> None:
         super().__init__()

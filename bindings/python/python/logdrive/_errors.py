@@ -32,6 +32,6 @@ class TooManyStreamsError(Error):
 
 
 class UnavailableError(Error):
-    """The native module cannot be loaded, and `fail_fast` is set."""
+    """The native module cannot be loaded on Linux."""
 
     code = "UNAVAILABLE"

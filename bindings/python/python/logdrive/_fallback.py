@@ -1,8 +1,9 @@
 """Replaces the native module where it cannot be loaded.
 
 Records are written to standard error, or captured for `memory://`. Of the options, only `redact`
-has an effect. Nothing counts as delivered. On Linux, where delivery is expected, printed records
-count as refused and every call reports failure.
+has an effect. Nothing counts as delivered. On Linux, where delivery is expected, a client for a file
+or a server opens only with `fail_fast=False`. Printed records count as refused there, and every call
+reports failure.
 
 `redact` then hides everything that follows a listed name, and the records are refused with the
 reason `unavailable`. `fail_fast` has no effect on macOS and Windows, where the console is the only
@@ -35,6 +36,8 @@ _NAMES = ("TRACE", "DEBUG", "INFO", "WARN", "ERROR", "FATAL")
 _OTHER_NAMES = {"WARNING": "WARN", "CRITICAL": "FATAL"}
 # Further records of a `memory://` client are printed.
 _RECORDS_MAX = 100_000
+# They name the destination of a client without a URL.
+_OTLP_VARIABLES = ("OTEL_EXPORTER_OTLP_ENDPOINT", "OTEL_EXPORTER_OTLP_LOGS_ENDPOINT")
 
 # Why the native module is unavailable.
 reason = ""
@@ -185,11 +188,12 @@ class Client(Logger):
     _level = _count = 0
     _failure: str | None
     _is_in_memory: bool
+    _needs_native_module: bool
     _records: list[tuple[object, ...]]
     _secrets: re.Pattern[str] | None
 
     def __new__(cls, url: str | None, sharing_key: int | None, /, **options: object) -> Client:
-        address, _, query = (url or _environment.variable("LOGDRIVE_URL")).partition("?")
+        address, _, query = str(url or options.get("url") or _environment.variable("LOGDRIVE_URL")).partition("?")
         inherited = parse_qs(query).get("redact", [_environment.variable("LOGDRIVE_REDACT")])[-1]
         names = [name.rpartition(".")[2].strip() for name in str(options.get("redact", inherited)).split(",")]
         pattern = "|".join(map(re.escape, filter(None, names)))
@@ -197,6 +201,7 @@ class Client(Logger):
         client._client = client
         client._topic = address.rpartition("/")[2] or "tests"
         client._is_in_memory = address.startswith("memory://")
+        client._needs_native_module = _names_file_or_server(address, [*parse_qs(query), *options])
         client._records = []
         client._secrets = re.compile(f"(?is)({pattern}).*") if pattern else None
         client._failure = reason if sys.platform == "linux" and not client._is_in_memory else None
@@ -313,6 +318,17 @@ def Observer(original: Callable[..., Any], begin: Callable[..., Any], shortcut: 
             finish(handler, record, accepted)
 
     return handle
+
+
+def _names_file_or_server(address: str, options: list[str]) -> bool:
+    has_further_option = any(name.startswith("destination") for name in options)
+    has_further_variable = any(name.startswith("LOGDRIVE_DESTINATION_") for name in os.environ)
+    if has_further_option or has_further_variable:
+        return True
+
+    if not address:
+        return any(map(_environment.variable, _OTLP_VARIABLES))
+    return not address.startswith(("stdout://", "stderr://", "memory://"))
 
 
 def _severity(level: int | str) -> int:
