@@ -7,6 +7,8 @@
 mod daemons;
 #[path = "privileged/orphans.rs"]
 mod orphans;
+#[path = "privileged/places.rs"]
+mod places;
 #[path = "privileged/process_one.rs"]
 mod process_one;
 mod support;

@@ -59,6 +59,7 @@ pub(super) struct Branch {
     /// Whether the threads have work before the first record: orphans, or sources besides the
     /// rings.
     pub(super) starts_now: bool,
+    pub(super) is_on_default_disk: bool,
 }
 
 impl Prepared {
@@ -132,6 +133,7 @@ impl Prepared {
         let durability =
             DurabilityWarnings::new(&shared, &stores.writer.disk_status(), &stores.slot);
 
+        let is_on_default_disk = slot_dirs.is_on_default_disk();
         let starts_now = needs_recovery || !others.is_empty();
         if !others.is_empty() {
             orphan::keep_positions(&slot_dirs, &stores.adopt_options(&shared.settings));
@@ -170,6 +172,6 @@ impl Prepared {
         let batcher = Some(Box::new(BatcherParts { batcher, publisher }));
         let resumption = direct.resumption(shared.destination);
         let threads = Arc::new(Threads::new(&shared, batcher, adoption, sender, resumption));
-        Branch { telemetry, threads, starts_now }
+        Branch { telemetry, threads, starts_now, is_on_default_disk }
     }
 }

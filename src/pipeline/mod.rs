@@ -331,6 +331,11 @@ impl Pipeline {
         self.lacks_descriptors
     }
 
+    /// Returns whether any spool is on a disk that no option names.
+    pub(crate) fn is_on_default_disk(&self) -> bool {
+        self.branches.iter().any(|branch| branch.is_on_default_disk)
+    }
+
     /// Notes that the run continues as the present user, so that it warns once it needs more files.
     pub(crate) fn accept_user(&self) {
         for branch in &self.branches {

@@ -299,7 +299,7 @@ pub(super) fn hazards(stats: &Snapshot, errors: &StorageErrors) -> Vec<Hazard> {
     }
     if stats.spool_is_ephemeral {
         let message = "systemd deletes the spool of a dynamic user when the service stops; set \
-                       StateDirectory= in the unit and point spool.dir into it";
+                       StateDirectory= in the unit";
         hazards.push(Hazard::lasting("ephemeral", message));
     }
     hazards

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use crate::primitives::ids::Moment;
 use crate::primitives::vec_map::VecMap;
-use crate::primitives::warning::{REBOOT_ERASES, Warning, WarningKind};
+use crate::primitives::warning::{Warning, WarningKind};
 use crate::stats::advice::{self, LossAdvice};
 use crate::stats::blocked::{BLOCKED_QUEUES_MAX, BlockedQueue};
 use crate::stats::health::{self, records};
@@ -67,8 +67,9 @@ struct WarnedTopic {
 }
 
 impl Monitor {
-    pub(crate) fn new(has_spool_dir: bool) -> Self {
-        Self { risk: if has_spool_dir { "" } else { REBOOT_ERASES }, ..Self::default() }
+    /// `risk` says what would erase the waiting records, and may be empty.
+    pub(crate) fn new(risk: &'static str) -> Self {
+        Self { risk, ..Self::default() }
     }
 
     /// Returns the warnings that are due.

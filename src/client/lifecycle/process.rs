@@ -11,6 +11,7 @@ use crate::pipeline::telemetry::Telemetry;
 use crate::pipeline::{DirectWriter, Pipeline};
 use crate::primitives::error::{Code, Error};
 use crate::ring::{Arena, Registry};
+use crate::storage::slots;
 use crate::sys::fs::{descriptor, file};
 use crate::sys::signal::signals;
 use crate::sys::sync::mutex::Mutex;
@@ -30,6 +31,8 @@ pub(crate) struct ProcessState {
     user: AtomicU32,
     /// Whether the run began without descriptors, and wants a successor once there are some.
     awaits_descriptors: AtomicBool,
+    /// Whether the run wants a successor once the process gives up its default disk.
+    may_leave_disk: AtomicBool,
 }
 
 impl ProcessState {
@@ -37,6 +40,7 @@ impl ProcessState {
         Self {
             user: AtomicU32::new(file::effective_user()),
             awaits_descriptors: AtomicBool::new(pipeline.lacks_descriptors()),
+            may_leave_disk: AtomicBool::new(pipeline.is_on_default_disk()),
             direct_writer: Some(direct_writer),
             registry: pipeline.registry().clone(),
             flusher: Some(pipeline.flusher()),
@@ -54,6 +58,7 @@ impl ProcessState {
             pipeline: None,
             user: AtomicU32::new(file::effective_user()),
             awaits_descriptors: AtomicBool::new(false),
+            may_leave_disk: AtomicBool::new(false),
             flushes: Flushes::default(),
         }
     }
@@ -119,17 +124,19 @@ impl ProcessState {
     /// Returns whether another run could use files where this one cannot. Async-signal-safe in the
     /// usual case.
     pub(super) fn is_outdated(&self) -> bool {
-        // Relaxed, both: they guard no data.
+        // Relaxed, all: they guard no data.
         let has_changed_user = self.user.load(Ordering::Relaxed) != file::effective_user();
         let awaits_descriptors = self.awaits_descriptors.load(Ordering::Relaxed);
-        has_changed_user || awaits_descriptors && !descriptor::are_used_up()
+        let leaves_disk = self.may_leave_disk.load(Ordering::Relaxed) && slots::has_given_up_disk();
+        has_changed_user || leaves_disk || awaits_descriptors && !descriptor::are_used_up()
     }
 
     /// Makes the run continue with the files that it has.
     pub(super) fn continue_without_successor(&self) {
-        // Relaxed, both: see `is_outdated`.
+        // Relaxed, all: see `is_outdated`.
         self.user.store(file::effective_user(), Ordering::Relaxed);
         self.awaits_descriptors.store(false, Ordering::Relaxed);
+        self.may_leave_disk.store(false, Ordering::Relaxed);
         if let Some(pipeline) = self.pipeline() {
             pipeline.accept_user();
         }

@@ -11,7 +11,7 @@ use crate::pipeline::shared::context::DestinationContext;
 use crate::pipeline::shared::notifier::Notifier;
 use crate::primitives::event::Event;
 use crate::storage::slots;
-use crate::storage::slots::Slot;
+use crate::storage::slots::{Slot, SlotDirs};
 use crate::storage::spool::DiskStatus;
 use crate::sys::fs::file;
 
@@ -73,8 +73,7 @@ impl DurabilityWarnings {
     fn warn_ephemeral_dir(&self) {
         self.warn(format!(
             "waiting records are lost when this service stops, because systemd deletes the \
-             files of dynamic user {} in /dev/shm; set StateDirectory= in the unit and point \
-             spool.dir into it",
+             files of dynamic user {} in /dev/shm; set StateDirectory= in the unit",
             file::effective_user()
         ));
     }
@@ -85,11 +84,11 @@ impl DurabilityWarnings {
 }
 
 /// Returns whether systemd will delete the rings and the spool when this service stops. That
-/// happens if the user ID `user` comes from `DynamicUser=`, and neither `ring.dir` nor `spool.dir`
-/// is set.
+/// happens if the user ID `user` comes from `DynamicUser=`, and neither an option nor
+/// `StateDirectory=` gives it a directory.
 pub(crate) fn is_ephemeral(settings: &Settings, user: u32) -> bool {
     let is_default = settings.spool.dir.is_none() && settings.ring.dir.is_none();
-    is_default && DYNAMIC_USERS.contains(&user)
+    is_default && DYNAMIC_USERS.contains(&user) && SlotDirs::of(settings).is_volatile()
 }
 
 /// Returns whether systemd will delete the flight recorder before it can be recovered.
@@ -110,7 +109,8 @@ mod tests {
     #[test]
     fn the_default_directory_of_a_dynamic_user_is_ephemeral() {
         let is_ephemeral = |options: &str, user| {
-            let config = Config::from_url(&format!("kafka://host/topic{options}")).unwrap();
+            // A local output has its spool in shared memory wherever the test runs.
+            let config = Config::from_url(&format!("file:///var/log/app.log{options}")).unwrap();
             super::is_ephemeral(&config.settings().unwrap(), user)
         };
         assert!(is_ephemeral("", 61_184) && is_ephemeral("", 65_519));

@@ -17,7 +17,7 @@ use crate::ring::Refusal;
 use crate::stats::monitor::{Check, Monitor};
 use crate::stats::outage::Outage;
 use crate::stats::{Counters, Health};
-use crate::storage::slots::SlotDirs;
+use crate::storage::slots::{SlotDirs, volume};
 use crate::sys::fs::stderr;
 use crate::sys::signal::signals;
 use crate::sys::sync::mutex::Mutex;
@@ -98,7 +98,11 @@ impl State {
 impl Warnings {
     pub(in crate::pipeline) fn new(settings: &Arc<Settings>, counters: Arc<Counters>) -> Arc<Self> {
         let destinations = settings.each_destination().iter();
-        let monitors = destinations.map(|it| Monitor::new(it.spool.dir.is_some())).collect();
+        let risk = |it: &Settings| match it.spool.dir {
+            Some(_) => "",
+            None => volume::risk(&SlotDirs::of(it)),
+        };
+        let monitors = destinations.map(|it| Monitor::new(risk(it))).collect();
         let lasting = settings.each_destination().iter().map(|_| None).collect();
         let resumptions = vec![None; settings.each_destination().len()];
 

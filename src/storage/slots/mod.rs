@@ -36,6 +36,7 @@ mod backlog_markers;
 mod base;
 mod cleanup;
 pub(crate) mod control;
+mod default_disk;
 mod environment;
 pub(crate) mod erased;
 pub(crate) mod fallback;
@@ -59,6 +60,7 @@ pub(crate) mod volume;
 mod workers;
 
 pub(crate) use base::{Base, former_roots, has_server};
+pub(crate) use default_disk::{DefaultDisk, sync_slot};
 pub(crate) use inventory::contents::{COUNTED_BYTES_MAX, Contents};
 #[cfg(feature = "cli")]
 pub(crate) use inventory::foreign::find_unreadable;
@@ -70,7 +72,9 @@ pub(crate) use inventory::tests::assumed as assumed_inventory;
 pub(crate) use inventory::{Entry, Inventory, Scan, claim};
 pub(crate) use location::Location;
 pub(crate) use loss_files::FIRST_REPORTED_SUBJECT;
-pub(crate) use place::{Place, give_up_disk};
+#[cfg(feature = "cli")]
+pub(crate) use place::default_ring_roots;
+pub(crate) use place::{Place, give_up_disk, has_given_up_disk};
 pub(crate) use program::Program;
 pub(crate) use roots::{
     arenas_beside, check_chosen, check_usable, default_root, grown_arena_bytes, is_abandoned,

@@ -7,6 +7,9 @@
 //! | `/var/tmp` is unusable, or would not last longer | Shared memory | Shared memory |
 //! | A container | `/var/tmp/logdrive-UID` | The same |
 //! | A host | `/var/tmp/logdrive-UID` | Shared memory |
+//!
+//! If the disk fills up or fails later, the process [gives it up](give_up_disk), and its clients
+//! continue with new runs in shared memory.
 
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -17,9 +20,9 @@ use crate::sys::fs::file::FileSystem;
 
 /// The space that a default spool leaves free on its disk. A disk with less could not hold twice
 /// what shared memory does, and other programs need the rest more.
-pub(crate) const DISK_FREE_BYTES_MIN: u64 = 128 << 20;
+const DISK_FREE_BYTES_MIN: u64 = 128 << 20;
 
-/// Whether a default directory on a disk has failed, in this process or in one that has forked it.
+/// Whether a default disk has failed or filled up, in this process or in one that has forked it.
 static HAS_DISK_FAILED: AtomicBool = AtomicBool::new(false);
 
 /// A row of the table above.
@@ -95,8 +98,7 @@ impl Place {
 
         choose(Facts {
             platform: environment.platform,
-            // Relaxed: it guards no data.
-            has_disk_failed: HAS_DISK_FAILED.load(Ordering::Relaxed),
+            has_disk_failed: has_given_up_disk(),
             has_state_directory: state_root.is_some_and(|root| obstacle(root).is_none()),
             var_tmp_obstacle: obstacle(&pointers::own_dir()),
         })
@@ -118,6 +120,25 @@ pub(crate) fn give_up_disk() {
     HAS_DISK_FAILED.store(true, Ordering::Relaxed);
 }
 
+pub(crate) fn has_given_up_disk() -> bool {
+    // Relaxed: it guards no data.
+    HAS_DISK_FAILED.load(Ordering::Relaxed)
+}
+
+pub(super) fn is_nearly_full(system: &FileSystem) -> bool {
+    system.free_bytes < DISK_FREE_BYTES_MIN
+}
+
+/// Returns where a client of this user that starts now has its rings, if it sets no directory.
+/// That depends on whether it has a server.
+#[cfg(feature = "cli")]
+pub(crate) fn default_ring_roots() -> Vec<PathBuf> {
+    // Only a container needs the disk to be examined, which creates a directory.
+    let is_container = Environment::get().platform == Platform::Container;
+    let is_on_disk = is_container && Place::current() == Place::Container;
+    std::iter::once(super::default_root()).chain(is_on_disk.then(pointers::own_dir)).collect()
+}
+
 /// Returns why `root` cannot hold a spool that survives a reboot. Otherwise it exists afterwards.
 fn obstacle(root: &Path) -> Option<Reason> {
     let Some(system) = root.parent().and_then(|parent| FileSystem::of(parent).ok()) else {
@@ -126,7 +147,7 @@ fn obstacle(root: &Path) -> Option<Reason> {
 
     if system.is_tmpfs() {
         Some(Reason::Tmpfs)
-    } else if system.free_bytes < DISK_FREE_BYTES_MIN {
+    } else if is_nearly_full(&system) {
         Some(Reason::Full)
     } else if !private_root::has_safe_parent(root) || private_root::create(root).is_err() {
         Some(Reason::Unusable)

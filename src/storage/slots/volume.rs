@@ -6,8 +6,10 @@ use std::time::SystemTime;
 use std::{fs, io};
 
 use crate::config::Settings;
+use crate::primitives::warning::REBOOT_ERASES;
 use crate::storage::slots::files::{SLOT_FILE, read_names};
 use crate::storage::slots::roots::root_above;
+use crate::storage::slots::{Place, SlotDirs};
 use crate::sys::fs::file::{FileSystem, FileSystemKind};
 use crate::sys::fs::lock::LOCK_FILE;
 use crate::sys::process;
@@ -18,6 +20,18 @@ const CONTAINER_MARKERS: [&str; 2] = ["/.dockerenv", "/run/.containerenv"];
 /// What to do about a network file system whose locks do not reach all of its users.
 pub(crate) const SEPARATE_LOCKS_ADVICE: &str = "without shared locks, replicas lose and repeat \
     each other's records, so give each its own directory";
+
+/// Returns the end of a description of the records that wait in `slot_dirs`, which says what would
+/// erase them. It is empty if they are on a lasting disk.
+pub(crate) fn risk(slot_dirs: &SlotDirs) -> &'static str {
+    if slot_dirs.is_volatile() {
+        REBOOT_ERASES
+    } else if slot_dirs.place == Some(Place::Container) {
+        "; removing the container would erase them (set state.dir to a volume)"
+    } else {
+        ""
+    }
+}
 
 /// Returns a warning if `state.dir` is on a container's own root file system.
 pub(crate) fn missing_volume(settings: &Settings) -> Option<String> {

@@ -133,9 +133,11 @@ impl Application {
     pub(crate) fn replace(&mut self, keys: &[&str], requests: &[Request]) -> Result<(), String> {
         let mut roots = self.ring_roots(!requests.is_empty());
         if roots.is_empty() && !requests.is_empty() {
-            let root = finder::state_variable().unwrap_or_else(crate::storage::slots::default_root);
-            file::create_private_directory(&root).map_err(|it| failure("write", &root, &it))?;
-            roots.insert(root);
+            let named = finder::state_variable().map(|dir| vec![dir]);
+            for root in named.unwrap_or_else(crate::storage::slots::default_ring_roots) {
+                file::create_private_directory(&root).map_err(|it| failure("write", &root, &it))?;
+                roots.insert(root);
+            }
         }
 
         // One user's broken directory must not keep the change from the others.

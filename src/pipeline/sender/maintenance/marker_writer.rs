@@ -1,5 +1,6 @@
 //! Gives each of the sender's slots a backlog marker while it has a backlog, so that a reboot
-//! cannot erase that without a trace (see `slots::backlog_markers`).
+//! cannot erase that without a trace (see `slots::backlog_markers`). A slot on a default disk is
+//! synced instead, and so is its own trace.
 
 use std::time::Duration;
 
@@ -10,7 +11,7 @@ use crate::pipeline::shared::mailbox::Mailbox;
 use crate::pipeline::shared::spool_handle::SpoolHandle;
 use crate::primitives::end::End;
 use crate::primitives::ids::Moment;
-use crate::storage::slots::Slot;
+use crate::storage::slots::{self, Slot};
 
 /// Records that have waited this long are a backlog, even if no server has failed.
 const BACKLOG_LAG: Duration = Duration::from_secs(5);
@@ -21,6 +22,8 @@ const INTERVAL: Duration = Duration::from_secs(1);
 pub(crate) struct MarkerWriter {
     /// Whether the client's own records get a backlog marker.
     marks_own_records: bool,
+    /// Whether the client's own slot is in a default directory, and has not been synced.
+    must_sync_own: bool,
     next_at: Moment,
     /// Whether there was a backlog at the last write or removal.
     had_backlog: bool,
@@ -40,7 +43,8 @@ impl MarkerWriter {
         // Even with a `spool.dir`, it may adopt a spool that is in shared memory.
         let is_needed = settings.local.place.is_none() && !settings.client.is_in_memory;
         let marks_own_records = settings.client.behaviour.leaves_traces;
-        is_needed.then(|| Self { marks_own_records, ..Self::default() })
+        let must_sync_own = settings.spool.dir.is_none() && settings.ring.dir.is_none();
+        is_needed.then(|| Self { marks_own_records, must_sync_own, ..Self::default() })
     }
 
     /// `lag` is the age of the oldest pending record.
@@ -83,7 +87,7 @@ impl MarkerWriter {
         let keeps_records = has_backlog && self.marks_own_records;
         let own = cx.backlog.own();
         if has_untold || (keeps_records && !own.reader.is_drained()) {
-            self.write(&mut own.slot);
+            self.write_own(&mut own.slot);
         } else {
             own.slot.remove_backlog_marker();
         }
@@ -101,8 +105,16 @@ impl MarkerWriter {
     /// `must_stay` says whether it has unreported losses or untold ends.
     pub(crate) fn on_close(mut self, own: &mut Slot, must_stay: bool, has_records: bool) {
         if must_stay || (has_records && self.marks_own_records) {
-            self.write(own);
+            self.write_own(own);
         }
+    }
+
+    fn write_own(&mut self, own: &mut Slot) {
+        if std::mem::take(&mut self.must_sync_own) {
+            // The spool reports a failing disk itself.
+            let _unsynced = slots::sync_slot(own.spool_dir());
+        }
+        self.write(own);
     }
 
     /// A failure needs no warning of its own: that of the backlog says what a reboot would do.

@@ -87,7 +87,9 @@ pub(crate) fn run(arguments: &Arguments) -> Result<Outcome, Box<dyn Error>> {
 
     if arguments.dirs.is_empty() {
         // So that even the first process finds `@ended`. Otherwise it creates the directory itself.
-        let _ = create_private_directory(&slots::default_root());
+        for root in slots::default_ring_roots() {
+            let _ = create_private_directory(&root);
+        }
     }
     exporter.collect();
 

@@ -28,7 +28,7 @@ use crate::record::line;
 use crate::stats::Notice;
 use crate::stats::problem::{Problem, ProblemKind};
 use crate::storage::slots;
-use crate::storage::slots::{FoundSlot, Owner, Scan, SlotDirs, volume};
+use crate::storage::slots::{FoundSlot, Owner, Place, Scan, SlotDirs, volume};
 use crate::sys::fs::file::{self, FileSystem};
 use crate::sys::process;
 use crate::sys::time::wall_clock;
@@ -330,7 +330,9 @@ fn check_clock(findings: &mut Findings) {
 
 /// Checks the ring and spool directories and their free space.
 fn check_directories(findings: &mut Findings, settings: &Settings) {
-    let rings = settings.ring.dir.clone().unwrap_or_else(slots::default_root);
+    let slot_dirs = SlotDirs::of(settings);
+    let rings = slot_dirs.ring.clone();
+    let has_lasting_rings = settings.has_rings_in_state_dir() || has_container_rings(&slot_dirs);
     let Some(system) = file_system(&rings) else {
         let option = settings.option_for(Some(&rings), "ring.dir");
         return findings
@@ -340,7 +342,7 @@ fn check_directories(findings: &mut Findings, settings: &Settings) {
     let place = rings.display();
     let free = system.free_bytes / MEBIBYTE;
     if system.free_bytes < TMPFS_FREE_BYTES_MIN {
-        let advice = if settings.has_rings_in_state_dir() {
+        let advice = if has_lasting_rings {
             "free some space or enlarge the volume"
         } else {
             "use --shm-size=256m in Docker, or an emptyDir with medium: Memory in Kubernetes"
@@ -349,7 +351,7 @@ fn check_directories(findings: &mut Findings, settings: &Settings) {
             "rings in {place}: only {free} MiB free, {} MiB needed; {advice}",
             TMPFS_FREE_BYTES_MIN / MEBIBYTE
         ));
-    } else if system.is_tmpfs() || settings.has_rings_in_state_dir() {
+    } else if system.is_tmpfs() || has_lasting_rings {
         findings.good(format!("rings in {place}: {free} MiB free"));
     } else {
         findings.note(format!(
@@ -357,25 +359,41 @@ fn check_directories(findings: &mut Findings, settings: &Settings) {
         ));
     }
 
-    match &settings.spool.dir {
-        None if !system.is_tmpfs() => compare_quota(findings, settings, &rings, &system),
-        None => {
-            findings.note(
-                "the spool is in memory, and a reboot or a container's stop erases it; set \
-                 state.dir to a persistent directory or a volume, unless the server is a relay",
-            );
-            if settings.spool.bytes_max.is_some() {
-                compare_quota(findings, settings, &rings, &system);
-            }
-        }
-        Some(dir) => match file_system(dir) {
-            Some(system) => compare_quota(findings, settings, dir, &system),
-            None => findings.bad(format!(
-                "cannot access {}; set spool.dir to another directory",
-                dir.display()
-            )),
-        },
+    check_spool_root(findings, settings, &slot_dirs);
+}
+
+fn check_spool_root(findings: &mut Findings, settings: &Settings, slot_dirs: &SlotDirs) {
+    let dir = &slot_dirs.spool;
+    let Some(system) = file_system(dir) else {
+        let dir = dir.display();
+        return findings.bad(format!("cannot access {dir}; set spool.dir to another directory"));
+    };
+
+    let is_in_memory = settings.spool.dir.is_none() && system.is_tmpfs();
+    if is_in_memory {
+        let cause = match slot_dirs.place {
+            Some(Place::SharedMemory(reason)) => format!(", because {}", reason.text()),
+            Some(Place::StateDirectory | Place::Container | Place::Host) | None => String::new(),
+        };
+        findings.note(format!(
+            "the spool is in memory{cause}; a reboot or the end of a pod erases it, so set \
+             state.dir to a persistent directory or a volume, unless the server is a relay"
+        ));
+    } else if slot_dirs.place == Some(Place::Container) {
+        findings.note(
+            "the spool is in the container's own file system, which its removal erases; set \
+             state.dir to a volume, unless the server is a relay",
+        );
     }
+
+    if !is_in_memory || settings.spool.bytes_max.is_some() {
+        compare_quota(findings, settings, dir, &system);
+    }
+}
+
+/// Returns whether the rings are in a container's own file system by default.
+fn has_container_rings(slot_dirs: &SlotDirs) -> bool {
+    slot_dirs.is_on_default_disk() && slot_dirs.ring == slot_dirs.spool
 }
 
 /// Checks the directories of the application's `name`, which the test client does not use.
@@ -456,8 +474,10 @@ fn check_crash_safety(findings: &mut Findings, settings: &Settings, problems: &[
     if let Some(message) = volume::missing_volume(settings) {
         findings.note(message);
     } else if hazards.is_empty() {
-        findings.good(if !settings.has_rings_in_state_dir() {
-            "accepted records survive kill -9 on a host; a container needs state.dir for that"
+        findings.good(if has_container_rings(&SlotDirs::of(settings)) {
+            "accepted records survive kill -9, and a restart of this container"
+        } else if !settings.has_rings_in_state_dir() {
+            "accepted records survive kill -9, as long as shared memory lasts"
         } else if settings.spool.dir == settings.ring.dir {
             "accepted records survive kill -9, and a container's stop if state.dir is on a volume"
         } else {

@@ -16,7 +16,7 @@ use crate::primitives::ids::Moment;
 use crate::stats::OTHER_DESTINATION;
 use crate::stats::monitor::Monitor;
 use crate::stats::problem::ProblemKind;
-use crate::storage::slots::{SlotDirs, SourcesDir};
+use crate::storage::slots::{SlotDirs, SourcesDir, volume};
 use crate::tools::cli::summary::Summary;
 use crate::tools::service;
 use crate::tools::sidecar::admission::{Queue, RecordLimits, Source};
@@ -117,7 +117,7 @@ impl Pipeline {
             pod_watcher: None,
             queue,
             journal: None,
-            monitor: Monitor::new(settings.spool.dir.is_some()),
+            monitor: Monitor::new(volume::risk(&SlotDirs::of(&settings))),
             stranded: Arc::default(),
         };
 

@@ -18,7 +18,7 @@ use crate::primitives::shell;
 use crate::record::line;
 use crate::storage::inspect::spool::{Bound, SpoolView};
 use crate::storage::slots;
-use crate::storage::slots::{Contents, FoundSlot, Owner, Scan, fallback};
+use crate::storage::slots::{Base, Contents, FoundSlot, Owner, Scan, fallback};
 
 use crate::tools::cli::dead_letters::replay;
 use crate::tools::cli::delivery::parse_duration;
@@ -43,7 +43,7 @@ use crate::tools::stdio;
 pub(crate) struct Arguments {
     /// Search only this directory (the value of --spool, spool.dir or state.dir). For dead letters,
     /// the default is $LOGDRIVE_SPOOL_DIR, else $LOGDRIVE_STATE_DIR, else $LOGDRIVE_RING_DIR, else
-    /// shared memory.
+    /// the default directories.
     dir: Option<PathBuf>,
     /// Show only the service with this name option, with all its destinations. With DIR and
     /// --dead-letters, list or replay only those that are listed under this name.
@@ -115,7 +115,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<Outcome, Box<dyn Error>> {
     if arguments.json {
         stdio::print(&as_json(&dir, &seen)?)?;
     } else {
-        let mut roots = finder.as_ref().map_or(vec![dir.clone()], Finder::roots);
+        let mut roots = finder.as_ref().map_or_else(|| Base::of_dir(&dir).roots(), Finder::roots);
         roots.retain(|root| name.is_none_or(|name| has_directory_of(root, name)));
         let slots = if seen.is_empty() {
             format!("{}: no slots\n", dir.display())
@@ -165,6 +165,7 @@ fn run_dead_letters(arguments: &Arguments, dir: &Path) -> Result<Outcome, Box<dy
         return Err(format!("--dead-letters with --name needs the spool directory; {fix}").into());
     }
 
+    let dir = &root_of_dead_letters(dir);
     announce(arguments, dir);
     let Some(to) = &arguments.to else { return dead_letters::list(dir, name, arguments.json) };
     let options = replay::Options {
@@ -175,6 +176,17 @@ fn run_dead_letters(arguments: &Arguments, dir: &Path) -> Result<Outcome, Box<dy
         as_json: arguments.json,
     };
     replay::run(dir, &options)
+}
+
+/// Returns the first root for `dir` that has dead letters, and remarks on any others.
+fn root_of_dead_letters(dir: &Path) -> PathBuf {
+    let mut roots = Base::of_dir(dir).roots();
+    roots.retain(|root| dead_letters::count(root).is_ok_and(|count| count > 0));
+
+    for other in roots.iter().skip(1) {
+        stdio::remark(format_args!("{} has dead letters too", other.display()));
+    }
+    roots.into_iter().next().unwrap_or_else(|| dir.to_owned())
 }
 
 /// Reads the spool of `slot`. Returns `None` if its owner has removed it meanwhile.
