@@ -51,11 +51,15 @@ const ENTER: &str = r#"mount -t tmpfs none root; cd root; mkdir -p run tmp var/t
 struct Machine {
     dir: TempDir,
     address: SocketAddr,
+    /// Root's tools see the processes of other machines too, so each has its own.
+    name: String,
 }
 
 impl Machine {
     fn new() -> Self {
-        let machine = Self { dir: TempDir::new().unwrap(), address: support::reserved_address() };
+        let dir = TempDir::with_prefix("shop").unwrap();
+        let name = dir.path().file_name().unwrap().to_str().unwrap().to_owned();
+        let machine = Self { dir, address: support::reserved_address(), name };
         machine.shell(
             "mkdir root shm disk; mount -t tmpfs -o size=64m shm shm
             truncate -s 256M image; mkfs.ext4 -q image; mount -o loop image disk
@@ -88,7 +92,7 @@ impl Machine {
     }
 
     fn command(&self, platform: &str, arguments: &[&str]) -> Command {
-        let url = format!("receivers://{}/app?name=shop&backoff.max=100ms", self.address);
+        let url = format!("receivers://{}/app?name={}&backoff.max=100ms", self.address, self.name);
         let mut command = Command::new("unshare");
         command.args(["--mount", "sh", "-ec", ENTER, env!("CARGO_BIN_EXE_logdrive")]);
         command.args(arguments).current_dir(&self.dir).stdin(Stdio::null());
@@ -134,7 +138,8 @@ impl Machine {
 
     /// Waits until a tool can read `line` from the files of a service.
     fn await_stored(&self, platform: &str, line: &str) {
-        let is_stored = || self.logdrive(platform, &["spool", "--records"]).contains(line);
+        let arguments = ["spool", "--name", &self.name, "--records"];
+        let is_stored = || self.logdrive(platform, &arguments).contains(line);
         wait::until("the line is in a spool", is_stored);
     }
 
@@ -186,7 +191,7 @@ fn a_backlog_waits_where_it_lasts_longest_and_nothing_stays_afterwards() {
         let _receiver = machine.receive();
         assert_eq!(machine.serve(platform), "new\n", "{platform}");
         assert_eq!(machine.count_received("old"), LINES, "{platform}");
-        assert!(!machine.path(root).join("shop").exists(), "{platform}");
+        assert!(!machine.path(root).join(&machine.name).exists(), "{platform}");
     }
 }
 
@@ -293,7 +298,7 @@ fn a_reboot_that_erases_records_is_reported() {
 
     let _receiver = machine.receive();
     let warnings = machine.serve(HOST);
-    assert!(warnings.contains("the spool of 2 earlier runs of shop is gone"), "{warnings}");
+    assert!(warnings.contains(&format!("2 earlier runs of {} is gone", machine.name)), "{warnings}");
 }
 
 #[test]
@@ -306,13 +311,12 @@ fn the_tools_find_a_backlog_after_a_reboot() {
         // A shell has neither the unit's variable nor the service's URL.
         let shell = if platform == CONTAINER { CONTAINER } else { HOST };
         let shell = format!("unset LOGDRIVE_URL; {shell}");
-        for arguments in [&["spool", "--records"][..], &["spool", "--name=shop", "--records"]] {
-            let records = machine.logdrive(&shell, arguments);
-            assert_eq!(records.matches("old ").count(), LINES, "{platform}: {records}");
-        }
+        assert!(machine.logdrive(&shell, &["spool"]).contains(&machine.name), "{platform}");
+        let records = machine.logdrive(&shell, &["spool", "--name", &machine.name, "--records"]);
+        assert_eq!(records.matches("old ").count(), LINES, "{platform}: {records}");
 
         let _receiver = machine.receive();
-        let report = machine.logdrive(&shell, &["drain", "--name=shop"]);
+        let report = machine.logdrive(&shell, &["drain", "--name", &machine.name]);
         assert_eq!(machine.count_received("old"), LINES, "{platform}: {report}");
     }
 }
@@ -323,10 +327,11 @@ fn the_tools_reach_a_running_client() {
         let machine = Machine::new();
         let _service = machine.start_service(platform, OWN_DISK);
         wait::until("top shows the service", || {
-            machine.logdrive(platform, &["top", "--once"]).contains("shop")
+            machine.logdrive(platform, &["top", "--once"]).contains(&machine.name)
         });
 
-        let output = machine.command(platform, &["level", "shop", "debug"]).output().unwrap();
+        let mut level = machine.command(platform, &["level", &machine.name, "debug"]);
+        let output = level.output().unwrap();
         assert!(output.status.success(), "{platform}: {output:?}");
 
         let findings = machine.logdrive(platform, &["doctor"]);
@@ -342,6 +347,7 @@ fn sixteen_workers_take_little_of_a_containers_file_system() {
     let files = machine.slots(OWN_DISK).into_iter().flat_map(|slot| fs::read_dir(slot).unwrap());
     let blocks: u64 = files.map(|file| file.unwrap().metadata().unwrap().blocks()).sum();
     let mebibytes = blocks * 512 / (1 << 20);
+    println!("16 workers take {mebibytes} MiB");
     // That is half of the shared memory that a container gets.
     assert!(mebibytes <= 32, "{mebibytes} MiB");
 }

@@ -73,7 +73,7 @@ pub(crate) use inventory::{Entry, Inventory, Scan, claim};
 pub(crate) use location::Location;
 pub(crate) use loss_files::FIRST_REPORTED_SUBJECT;
 #[cfg(feature = "cli")]
-pub(crate) use place::default_ring_roots;
+pub(crate) use place::{default_ring_roots, may_have_rings_on_disk};
 pub(crate) use place::{Place, give_up_disk, has_given_up_disk};
 pub(crate) use program::Program;
 pub(crate) use roots::{

@@ -129,13 +129,17 @@ pub(super) fn is_nearly_full(system: &FileSystem) -> bool {
     system.free_bytes < DISK_FREE_BYTES_MIN
 }
 
+/// Returns whether the default root on the disk may hold rings too.
+#[cfg(feature = "cli")]
+pub(crate) fn may_have_rings_on_disk() -> bool {
+    Environment::get().platform == Platform::Container
+}
+
 /// Returns where a client of this user that starts now has its rings, if it sets no directory.
 /// That depends on whether it has a server.
 #[cfg(feature = "cli")]
 pub(crate) fn default_ring_roots() -> Vec<PathBuf> {
-    // Only a container needs the disk to be examined, which creates a directory.
-    let is_container = Environment::get().platform == Platform::Container;
-    let is_on_disk = is_container && Place::current() == Place::Container;
+    let is_on_disk = may_have_rings_on_disk() && Place::current() == Place::Container;
     std::iter::once(super::default_root()).chain(is_on_disk.then(pointers::own_dir)).collect()
 }
 

@@ -1,7 +1,8 @@
 //! Finds the slots on this host, for `top`, `spool`, `drain` and the other tools.
 //!
 //! A ring directory leads to every slot that has its arena there. After a reboot it is gone, and
-//! pointers lead to the spool directories instead. Nothing is locked or changed.
+//! the default roots and pointers lead to the spool directories instead. No slot is locked or
+//! changed.
 
 use std::collections::BTreeSet;
 use std::error::Error;
@@ -15,12 +16,12 @@ use crate::record::line;
 use crate::storage::slots;
 use crate::storage::slots::erased::{Erased, erased_in, marked_roots};
 use crate::storage::slots::pointers::Pointer;
-use crate::storage::slots::{FoundSlot, Owners, Scan, fallback, pointers};
+use crate::storage::slots::{Base, FoundSlot, Owners, Scan, fallback, pointers};
 use crate::sys::fs::file::effective_user;
 
 /// The path of the shared-memory tmpfs, relative to the root directory of the host or a container.
 const SHARED_MEMORY: &str = "dev/shm";
-/// The name prefix of each user's default ring directory, and of its directory of pointers.
+/// The name prefix of each user's default directories.
 const USER_PREFIX: &str = "logdrive-";
 /// Where systemd keeps the runtime directories of units, and the ring directory that is searched in
 /// each. A unit with a dynamic user loses its files in `/dev/shm` at every stop.
@@ -52,7 +53,7 @@ impl Place {
 #[derive(Default)]
 pub(crate) struct Finder {
     places: Vec<Place>,
-    /// Further directories, from pointers and the environment.
+    /// The directories that hold only spools.
     spool_roots: BTreeSet<PathBuf>,
     /// The slots of which only a backlog marker is left.
     erased: Vec<Erased>,
@@ -61,12 +62,27 @@ pub(crate) struct Finder {
 }
 
 impl Finder {
-    /// Searches only `dirs`, and what has fallen back from them. Each is a `state.dir`, `ring.dir`
-    /// or `spool.dir`.
+    /// Searches only the [roots](Base::roots) for `dirs`. Each is a `state.dir`, `ring.dir` or
+    /// `spool.dir`.
     pub(crate) fn in_dirs(dirs: &[PathBuf]) -> Self {
-        let fallbacks = dirs.iter().map(|dir| fallback::root_of(dir)).filter(|root| root.exists());
-        let places = dirs.iter().cloned().chain(fallbacks).map(Place::on_host).collect();
-        Self { places, named: dirs.to_owned(), ..Self::default() }
+        let mut finder = Self { named: dirs.to_owned(), ..Self::default() };
+        for dir in dirs {
+            finder.add(&Base::of_dir(dir));
+        }
+        finder
+    }
+
+    fn add(&mut self, base: &Base) {
+        let has_only_spools = *base == Base::Default && !slots::may_have_rings_on_disk();
+        let mut roots = base.roots().into_iter();
+        self.places.extend(roots.next().map(Place::on_host));
+
+        let others = roots.filter(|root| root.exists());
+        if has_only_spools {
+            self.spool_roots.extend(others);
+        } else {
+            self.places.extend(others.map(Place::on_host));
+        }
     }
 
     /// Searches `dir`, and the spool directories of the clients that have it as their `ring.dir`.
@@ -74,8 +90,9 @@ impl Finder {
         let is_same = |ring: &Path| {
             ring == dir || ring.canonicalize().is_ok_and(|it| dir.canonicalize().ok() == Some(it))
         };
-        let spool_roots = pointed_roots(&|pointer| is_same(&pointer.ring));
-        Self { spool_roots, ..Self::in_dirs(&[dir.to_owned()]) }
+        let mut finder = Self::in_dirs(&[dir.to_owned()]);
+        finder.spool_roots.extend(pointed_roots(&|pointer| is_same(&pointer.ring)));
+        finder
     }
 
     /// Like [`Finder::for_service`], but also searches every ring directory that has a backlog.
@@ -90,15 +107,54 @@ impl Finder {
     /// Searches the default directories, and those in the environment. For the root user, this
     /// covers all users and containers.
     pub(crate) fn on_host() -> Self {
-        let own = [slots::default_root()].into_iter().chain(ring_variable());
-        let mut places = Vec::from_iter(own.map(Place::on_host));
+        let mut finder = Self::default();
+        finder.add(&Base::Default);
+        finder.places.extend(ring_variable().map(Place::on_host));
         if effective_user() == 0 {
-            places.extend(places_of_all_users());
+            finder.add_all_users();
         } else {
-            places.extend(state_dirs(&pointers::own_dir(), Path::new("/")));
+            finder.places.extend(state_dirs(&pointers::own_dir(), Path::new("/")));
         }
-        let spool_roots = spool_roots(&|pointer| is_searched(&places, &pointer.ring));
-        Self { places, spool_roots, ..Self::default() }
+
+        let pointed = spool_roots(&|pointer| is_searched(&finder.places, &pointer.ring));
+        finder.spool_roots.extend(pointed);
+        finder
+    }
+
+    /// Adds the default directories of all users, units and containers.
+    fn add_all_users(&mut self) {
+        let of_units = entries(Path::new(RUNTIME)).into_iter().map(|unit| unit.join(RUNTIME_RINGS));
+        let of_units = of_units.filter(|dir| is_directory(dir));
+        self.places.extend(of_units.map(Place::on_host));
+
+        let processes = entries(Path::new(PROCESSES)).into_iter().filter(|path| is_number(path));
+        let roots = [PathBuf::from("/")].into_iter().chain(processes.map(|path| path.join("root")));
+        let mut seen = BTreeSet::new();
+        for root in roots {
+            // Most processes share one mount, which is listed only once.
+            let Ok(metadata) = fs::metadata(root.join(SHARED_MEMORY)) else { continue };
+            if seen.insert((metadata.dev(), metadata.ino())) {
+                self.add_users_below(&root);
+            }
+        }
+    }
+
+    /// Adds the default directories of the processes whose root directory is `root`.
+    fn add_users_below(&mut self, root: &Path) {
+        let place = |dir| Place { root: dir, seen_as_root: root.to_owned() };
+        self.places.extend(dirs_of_users(&root.join(SHARED_MEMORY)).into_iter().map(place));
+
+        // Only a container has rings on its disk.
+        let may_have_rings = root != Path::new("/") || slots::may_have_rings_on_disk();
+        let on_disk = dirs_of_users(&below(root, Path::new(pointers::PARENT)));
+        for dir in on_disk.into_iter().filter(|dir| is_directory(dir)) {
+            self.places.extend(state_dirs(&dir, root));
+            if may_have_rings {
+                self.places.push(place(dir));
+            } else {
+                self.spool_roots.insert(dir);
+            }
+        }
     }
 
     /// Searches for the spools of the service `name`, or of all. This is [`Finder::on_host`], but a
@@ -106,17 +162,18 @@ impl Finder {
     /// slots that a reboot has erased.
     pub(crate) fn for_service(name: Option<&str>) -> Self {
         if let Some(ring) = ring_variable() {
-            let fallback = fallback::root_of(&ring);
-            let is_own = |root: &Path| root == ring || root == fallback;
-            let spool_roots = spool_roots(&|pointer| is_own(&pointer.ring));
-            let erased = erased(&|slot| is_own(slot.ring_root()));
-            return Self { spool_roots, erased, ..Self::in_dirs(&[ring]) };
+            let roots = Base::of_dir(&ring).roots();
+            let is_own = |root: &Path| roots.iter().any(|own| own == root);
+            let mut finder = Self::in_dirs(&[ring]);
+            finder.spool_roots.extend(spool_roots(&|pointer| is_own(&pointer.ring)));
+            finder.erased = erased(&|slot| is_own(slot.ring_root()));
+            return finder;
         }
 
         let mut finder = Self::on_host();
         if let Some(name) = name {
             // The service may have a ring directory of its own.
-            finder.spool_roots = spool_roots(&|pointer| may_belong_to(name, &pointer.name));
+            finder.spool_roots.extend(spool_roots(&|pointer| may_belong_to(name, &pointer.name)));
         }
         finder.erased = erased(&|slot| match name {
             Some(name) => has_name(slot, name),
@@ -170,7 +227,7 @@ impl Finder {
             "Searched {}.\n\
              If the service has another spool.dir, pass it. If it has another user, be that user.\n\
              This does not show that nothing was lost: a reboot erases the rings, and any spool \
-             outside a spool.dir.\n\
+             in shared memory.\n\
              To check what receivers have, run `logdrive verify {name}DIR`.",
             Vec::from_iter(shown.chain(more)).join(", "),
         )
@@ -217,18 +274,20 @@ pub(crate) fn may_belong_to(name: &str, service: &str) -> bool {
     name.strip_prefix(service).is_some_and(|rest| rest.is_empty() || rest.starts_with('-'))
 }
 
-/// Lists the slots whose spool is under `dir`, or has fallen back from there. If it looks like the
-/// wrong directory, the error suggests the right one.
+/// Lists the slots whose spool is under one of the [roots](Base::roots) for `dir`. If it looks like
+/// the wrong directory, the error suggests the right one.
 pub(crate) fn slots_in(dir: &Path) -> Result<Vec<FoundSlot>, Box<dyn Error>> {
-    let fallback = fallback::root_of(dir);
-    let mut slots_found = slots::find(&fallback).unwrap_or_default();
-    slots_found.extend(fallback::find_in_default_root(dir));
+    let mut slots_found = fallback::find_in_default_root(dir);
     slots_found.retain(|slot| slot.spool_dir == slot.ring_dir);
+
+    let others = Base::of_dir(dir).roots().split_off(1);
+    slots_found.extend(others.iter().flat_map(|root| slots::find(root)).flatten());
+    let has_others = others.iter().any(|root| root.exists());
 
     match slots::find(dir) {
         Ok(own) => slots_found.extend(own),
-        // Without its volume, a `state.dir` need not exist.
-        Err(error) if error.kind() == io::ErrorKind::NotFound && fallback.exists() => {}
+        // Neither a `state.dir` without its volume, nor shared memory after a reboot, need exist.
+        Err(error) if error.kind() == io::ErrorKind::NotFound && has_others => {}
         Err(error) => return Err(format!("{}: {error}", dir.display()).into()),
     }
 
@@ -285,28 +344,6 @@ fn variable(name: &str) -> Option<PathBuf> {
     std::path::absolute(crate::tools::cli::target::variable(name)?).ok()
 }
 
-fn places_of_all_users() -> Vec<Place> {
-    let of_units = entries(Path::new(RUNTIME)).into_iter().map(|unit| unit.join(RUNTIME_RINGS));
-    let of_units = of_units.filter(|dir| dir.symlink_metadata().is_ok_and(|it| it.is_dir()));
-    let mut places = Vec::from_iter(of_units.map(Place::on_host));
-
-    let processes = entries(Path::new(PROCESSES)).into_iter().filter(|path| is_number(path));
-    let mut seen = BTreeSet::new();
-    for root in [PathBuf::from("/")].into_iter().chain(processes.map(|path| path.join("root"))) {
-        let shared_memory = root.join(SHARED_MEMORY);
-        // Most processes share one mount, which is listed only once.
-        let Ok(metadata) = fs::metadata(&shared_memory) else { continue };
-        if seen.insert((metadata.dev(), metadata.ino())) {
-            let users = dirs_of_users(&shared_memory).into_iter();
-            places.extend(users.map(|path| Place { root: path, seen_as_root: root.clone() }));
-            for dir in dirs_of_users(&below(&root, Path::new(pointers::PARENT))) {
-                places.extend(state_dirs(&dir, &root));
-            }
-        }
-    }
-    places
-}
-
 /// Returns each `state.dir` to which the pointers in `dir` lead.
 fn state_dirs(dir: &Path, seen_as_root: &Path) -> Vec<Place> {
     let owner = |dir: &Path| dir.symlink_metadata().ok().map(|it| it.uid());
@@ -328,6 +365,11 @@ fn below(root: &Path, path: &Path) -> PathBuf {
 
 fn dirs_of_users(parent: &Path) -> Vec<PathBuf> {
     entries(parent).into_iter().filter(|path| is_of_user(path) && path.is_dir()).collect()
+}
+
+/// Returns false for a link, which another user may have made.
+fn is_directory(path: &Path) -> bool {
+    path.symlink_metadata().is_ok_and(|it| it.is_dir())
 }
 
 fn entries(dir: &Path) -> Vec<PathBuf> {
