@@ -298,7 +298,10 @@ fn a_reboot_that_erases_records_is_reported() {
 
     let _receiver = machine.receive();
     let warnings = machine.serve(HOST);
-    assert!(warnings.contains(&format!("2 earlier runs of {} is gone", machine.name)), "{warnings}");
+    assert!(
+        warnings.contains(&format!("2 earlier runs of {} is gone", machine.name)),
+        "{warnings}"
+    );
 }
 
 #[test]

@@ -293,7 +293,7 @@ impl Adoption {
     fn warn_of_others(&self) {
         let Some(warnings) = &self.warnings else { return };
         let settings = &self.shared.settings;
-        let former_roots = survey::former_roots(settings);
+        let former_roots = slots::former_roots(settings);
         warnings.extend(survey::new_warnings(settings, &former_roots, &Scan::default()));
     }
 
@@ -453,8 +453,8 @@ impl Adoption {
 
     /// Counts a failed adoption and decides when to retry it.
     ///
-    /// The orphan's file system may be full. So if `spool.dir` and `ring.dir` differ, the first
-    /// error leads to an immediate retry that commits the ring records to a new spool in the other
+    /// The orphan's file system may be full. So if the client has another root, the first error
+    /// leads to an immediate retry that commits the ring records to a new spool in that other
     /// directory. In all other cases, including a panic, scans skip the slot for [`RETRY_AFTER`].
     fn on_failure(&mut self, candidate: Candidate, failure: Failure) {
         self.has_failed = true;
@@ -462,7 +462,8 @@ impl Adoption {
         let cause = match failure {
             Failure::Error(cause) => {
                 counters.spool_errors.add(1);
-                if !candidate.moves_rings && self.slot_dirs.ring != self.slot_dirs.spool {
+                let has_other_root = self.slot_dirs.other_root(&candidate.location).is_some();
+                if !candidate.moves_rings && has_other_root {
                     self.with_arena.push(Candidate { moves_rings: true, ..candidate });
                     return;
                 }

@@ -72,9 +72,9 @@ pub(crate) use inventory::tests::assumed as assumed_inventory;
 pub(crate) use inventory::{Entry, Inventory, Scan, claim};
 pub(crate) use location::Location;
 pub(crate) use loss_files::FIRST_REPORTED_SUBJECT;
+pub(crate) use place::{Place, give_up_disk, has_given_up_disk};
 #[cfg(feature = "cli")]
 pub(crate) use place::{default_ring_roots, may_have_rings_on_disk};
-pub(crate) use place::{Place, give_up_disk, has_given_up_disk};
 pub(crate) use program::Program;
 pub(crate) use roots::{
     arenas_beside, check_chosen, check_usable, default_root, grown_arena_bytes, is_abandoned,
