@@ -90,6 +90,21 @@ fn a_replay_by_name_leaves_the_dead_letters_of_other_names() {
 }
 
 #[test]
+fn the_name_in_the_url_selects_the_dead_letters() {
+    let env = TestEnv::new();
+    let root = env.ring_dir();
+    create_dead_letters(&env, &["--set", "name=shop"]);
+    create_dead_letters(&env, &["--set", "name=blog"]);
+
+    let receiver = ScriptedReceiver::start(&[], 0);
+    let output = tool(&root, &["--to", &env.url(&[receiver.address], "name=shop")]).output();
+    assert!(output.as_ref().unwrap().status.success(), "{output:?}");
+    assert_eq!(stored(&receiver), ["one", "two", "three"]);
+    let listed = list(&root);
+    assert!(!listed.contains("shop/") && listed.contains("blog/"), "{listed}");
+}
+
+#[test]
 fn a_directory_below_the_root_is_not_said_to_have_no_dead_letters() {
     let env = TestEnv::new();
     let root = env.ring_dir();
