@@ -24,8 +24,8 @@ pub(crate) enum ClientKind<'a> {
     NodeSidecar { node: &'a str },
     /// One that a subcommand opens only to deliver orphans or to run a check.
     Temporary,
-    /// One with the name of a single destination of this service.
-    Drain { service: &'a str },
+    /// One with the name of a single destination of this service. `key` is that of `--key`.
+    Drain { service: &'a str, key: Option<&'a str> },
     /// The one with which `logdrive doctor` runs its check.
     Doctor,
 }
@@ -56,6 +56,8 @@ pub struct Behaviour {
     pub(crate) prefers_own_worker_number: bool,
     /// Whether the client also adopts from its service's other names and fallback directories.
     pub(crate) searches_whole_service: bool,
+    /// The ID of the only key whose orphans it adopts, whatever its own.
+    pub(crate) chosen_key: Option<String>,
     /// Whether its end may leave records to an heir, and waits for those of its descendants.
     pub(crate) has_relatives: bool,
     /// Whether it writes a pointer to its spool directory, and backlog markers for its own records.
@@ -98,6 +100,7 @@ impl Default for Behaviour {
             recovers_at_open: true,
             prefers_own_worker_number: true,
             searches_whole_service: true,
+            chosen_key: None,
             has_relatives: true,
             leaves_traces: true,
             rereads_input: false,
@@ -156,7 +159,10 @@ impl Behaviour {
                 self.may_rotate_on_open = false;
                 self.prints_topic_warning = false;
             }
-            ClientKind::Drain { service } => self.reported_service = Some(service.to_owned()),
+            ClientKind::Drain { service, key } => {
+                self.reported_service = Some(service.to_owned());
+                self.chosen_key = key.map(str::to_owned);
+            }
             ClientKind::Doctor => self.is_hidden_from_tools = true,
         }
     }

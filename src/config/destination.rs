@@ -9,6 +9,7 @@ use std::path::PathBuf;
 
 use crate::config::percent;
 use crate::config::target::is_place;
+use crate::config::tenant_key::{KeyHash, TenantKey};
 use crate::outputs::SCHEMES;
 use crate::outputs::session::Routing;
 #[cfg(feature = "cli")]
@@ -47,6 +48,9 @@ pub struct Adopter {
     /// The hosts and discovery sources that the destination used before, from
     /// `adoption.former_hosts`.
     pub(super) former: Vec<String>,
+    pub(crate) key: Option<TenantKey>,
+    /// The [ID](KeyHash::id) of the only key whose spools it adopts, whatever its own.
+    pub(crate) chosen_key: Option<String>,
     pub(super) may_give_up_encryption: bool,
     pub(super) outlives_power_cuts: bool,
 }
@@ -227,6 +231,23 @@ impl fmt::Display for Destination {
 }
 
 impl Adopter {
+    /// Describes another process by what its slot stores.
+    pub(crate) fn of_slot(destination: &Destination, key: Option<KeyHash>) -> Self {
+        Self {
+            own: destination.clone(),
+            former: Vec::new(),
+            key: key.map(TenantKey::from),
+            chosen_key: None,
+            may_give_up_encryption: false,
+            outlives_power_cuts: false,
+        }
+    }
+
+    /// Returns whether `stored` is the hash of the client's key.
+    pub(crate) fn has_key(&self, stored: KeyHash) -> bool {
+        self.key.as_ref().is_some_and(|key| key.matches(stored))
+    }
+
     /// Returns the client's own destination.
     pub fn destination(&self) -> &Destination {
         &self.own

@@ -12,6 +12,7 @@ use crate::config::route::route;
 use crate::config::service::{Member, Service};
 use crate::config::settings::Settings;
 use crate::config::stored_url;
+use crate::config::tenant_key::TenantKey;
 use crate::outputs::local::LocalTarget;
 use crate::outputs::transport::host::{authority, parse_host};
 use crate::sys::fs::file::{self, Sync};
@@ -68,9 +69,15 @@ impl From<&Settings> for Adopter {
         // default ones. To match others, the entry must include their `/route=` suffix.
         let former = former.map(spelled).flat_map(|place| [routed(&place, own.route()), place]);
 
+        // The environment may have been cleared since the client was opened.
+        let member = settings.service.member(&settings.client.name);
+        let key = member.and_then(|member| member.adopter.key.clone());
+
         Self {
             former: former.collect(),
             own,
+            key,
+            chosen_key: settings.client.behaviour.chosen_key.clone(),
             may_give_up_encryption: settings.spool.adoption_insecure_cleartext,
             outlives_power_cuts: settings.spool.sync != Sync::None,
         }
@@ -79,9 +86,12 @@ impl From<&Settings> for Adopter {
 
 /// Describes a client that has only the destination in `settings`.
 pub(super) fn service_of_one(settings: &Settings, given: &Given, is_named: bool) -> Service {
+    let mut adopter = Adopter::from(settings);
+    adopter.key = TenantKey::of(settings, &adopter.own);
+
     let member = Member {
         name: settings.client.name.clone(),
-        adopter: Adopter::from(settings),
+        adopter,
         url: stored_url::of(settings, given),
         spool_dir: settings.spool.dir.clone(),
     };

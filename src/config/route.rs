@@ -16,7 +16,7 @@ use crate::primitives::sort;
 /// adopted by a client that would send them elsewhere. Returns `None` if none of those parts is
 /// configured, which matches slots that have no hash.
 ///
-/// The hash covers where credentials come from but not their values, so that they can be rotated.
+/// The hash covers where credentials come from. Their values are in the `TenantKey`.
 /// Changing how it is computed would prevent the adoption of existing slots.
 pub(super) fn route(settings: &Settings) -> Option<String> {
     let HttpSettings { request, templates, .. } = &settings.http;
@@ -57,17 +57,13 @@ fn header_identity(header: &HeaderTemplate) -> Option<Vec<u8>> {
         Some(SecretSource::File(path)) => [literal, b"\0", path.as_os_str().as_bytes()].concat(),
         Some(SecretSource::Variable(variable)) => [literal, b"\0", variable.as_bytes()].concat(),
         None if !is_credential(&name) => literal.to_vec(),
-        #[cfg(feature = "http")]
         None => basic_user(literal)?,
-        #[cfg(not(feature = "http"))]
-        None => return None,
     };
     Some([name.as_bytes(), b":", &value].concat())
 }
 
 /// The user in a basic `Authorization` value. Grafana Cloud uses it as the tenant.
-#[cfg(feature = "http")]
-fn basic_user(value: &[u8]) -> Option<Vec<u8>> {
+pub(super) fn basic_user(value: &[u8]) -> Option<Vec<u8>> {
     use base64::prelude::{BASE64_STANDARD, Engine};
 
     let pair = BASE64_STANDARD.decode(value.strip_prefix(b"Basic ")?).ok()?;

@@ -137,7 +137,8 @@ impl Monitor {
         } else {
             self.risk
         };
-        let message = format!("left {} in the spool: {cause}{lost}", records(count));
+        let bound = if health.has_deferred_orphans { "at least " } else { "" };
+        let message = format!("left {bound}{} in the spool: {cause}{lost}", records(count));
         Some(Warning { kind: WarningKind::Undelivered, count, message })
     }
 

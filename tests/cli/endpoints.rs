@@ -146,6 +146,92 @@ fn drain_does_not_mix_tenants_whose_urls_differ_only_in_a_secret() {
     assert_eq!((drain(&["--set", option]).status.code(), moved()), (Some(1), 1));
 }
 
+/// Returns the URL of the service `shop`, which logs in with `key`.
+fn url_with_key(env: &TestEnv, server: &Endpoint, key: &str) -> String {
+    let login = format!("sasl.insecure_cleartext=true&http.headers=X-Api-Key:{key}");
+    url(env, server, &format!("{login}&name=shop&spool.dir={}", env.spool_dir().display()))
+}
+
+/// Ships nothing to `url`, which delivers what it may adopt. Returns the warnings.
+fn restart(url: &str) -> String {
+    let output = logdrive(&["ship", "--to", url, "/dev/null"]);
+    assert!(output.status.success(), "{output:?}");
+    String::from_utf8(output.stderr).unwrap()
+}
+
+#[test]
+fn a_backlog_waits_for_its_own_key_or_for_the_command_in_the_warning() {
+    let (env, (server, status)) = (TestEnv::new(), with_status(503));
+    for tenant in ["first", "second"] {
+        let url = url_with_key(&env, &server, &format!("hunter-{tenant}"));
+        leave_backlog(&env, &url, &format!("record of {tenant}"));
+    }
+    let grep = Command::new("grep").args(["-rq", "hunter-"]).arg(env.spool_dir()).status();
+    assert_eq!(grep.unwrap().code(), Some(1));
+
+    let refused = server.requests().len();
+    let accepted = || server.requests().split_off(refused);
+    status.store(200, Ordering::SeqCst);
+    let warnings = restart(&url_with_key(&env, &server, "hunter-new"));
+    assert_eq!(accepted(), [""; 0]);
+    assert_eq!(warnings.matches("with another key").count(), 2, "{warnings}");
+
+    let ring_dir = format!("ring.dir={}", env.ring_dir().display());
+    let options = ["--set", &ring_dir, "--set", "http.headers=X-Api-Key:hunter-new"];
+    let unchosen = logdrive(&[&["drain", "--name=shop"], &options[..]].concat());
+    assert!(unchosen.status.code() == Some(1) && accepted().is_empty(), "{unchosen:?}");
+
+    // Each command sends the backlog of one key, and with a key that has replaced it.
+    let binary = env!("CARGO_BIN_EXE_logdrive");
+    let command = warnings.split('`').nth(1).unwrap().replacen("logdrive", binary, 1);
+    let script = format!("{command} \"$@\"");
+    let drained = Command::new("sh").args(["-c", &script, "sh"]).args(options).output().unwrap();
+    assert!(drained.status.success(), "{drained:?}");
+    let [request] = &accepted()[..] else { panic!("{:?}", accepted()) };
+    assert!(request.contains("hunter-new") && request.matches("record of").count() == 1);
+
+    let other = if request.contains("record of first") { "second" } else { "first" };
+    restart(&url_with_key(&env, &server, &format!("hunter-{other}")));
+    let [_, request] = &accepted()[..] else { panic!("{:?}", accepted()) };
+    assert!(request.contains(&format!("record of {other}")), "{request}");
+}
+
+#[test]
+fn a_backlog_whose_key_was_refused_goes_out_with_the_next() {
+    let (env, (server, status)) = (TestEnv::new(), with_status(503));
+    let old = url_with_key(&env, &server, "old");
+    leave_backlog(&env, &old, "before the refusal");
+
+    status.store(401, Ordering::SeqCst);
+    let client = open(&old);
+    client.info("after the refusal");
+    wait::until("the 401", || format!("{:?}", client.stats()).contains("HTTP 401"));
+    client.close(Duration::from_millis(100)).unwrap_err();
+
+    status.store(200, Ordering::SeqCst);
+    restart(&url_with_key(&env, &server, "new"));
+    let mut requests = server.requests();
+    requests.retain(|request| request.contains("X-Api-Key: new"));
+    for record in ["before the refusal", "after the refusal"] {
+        assert!(requests.concat().contains(record), "{requests:?}");
+    }
+}
+
+#[test]
+fn a_backlog_goes_out_after_its_key_was_rotated_in_its_file() {
+    let (env, (server, status)) = (TestEnv::new(), with_status(503));
+    let key = env.file("key");
+    let url = url_with_key(&env, &server, &format!("${{file:{}}}", key.display()));
+    certificates::write(&key, "old\n");
+    leave_backlog(&env, &url, "record");
+
+    certificates::write(&key, "new\n");
+    status.store(200, Ordering::SeqCst);
+    restart(&url);
+    let request = server.requests().pop().unwrap();
+    assert!(request.contains("X-Api-Key: new") && request.contains("record"), "{request}");
+}
+
 #[test]
 fn one_process_delivers_the_backlogs_of_two_workers_to_their_own_streams() {
     let (env, (server, status)) = (TestEnv::new(), with_status(503));

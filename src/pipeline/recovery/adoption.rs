@@ -8,13 +8,16 @@
 //!   spool may be opened.
 //! * At most `adoption.slots_max` adopted spools are open at a time. If more are waiting, the
 //!   sender parks one that it does not need yet and recalls it later.
+//! * If orphans have piled up in an outage, most are *deferred*: they stay unread until the sender
+//!   connects or has to evict (see `slots/inventory/index.rs`). Adoption is not done until then, so
+//!   no newer record overtakes theirs.
 //! * The work is done in small steps between the batcher's rounds, so that a large orphan does not
 //!   delay the client's own rings.
 //!
 //! Committing an orphan's rings needs space in its spool. If the disk has none, the arena moves to
 //! a slot on tmpfs, and from a full tmpfs to one on disk, so both locations are searched. So are
 //! the client's other names, if this destination's server had one of them. Orphans of other
-//! destinations are reported and left alone.
+//! destinations and keys are reported and left alone.
 
 use std::collections::{HashMap, HashSet, VecDeque};
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -45,6 +48,9 @@ const IDLE_PAUSE: Duration = Duration::from_millis(50);
 /// it were adopted first, that process would need a new number, and so a new stream.
 const SUCCESSOR_WAIT: Duration = Duration::from_secs(2);
 
+/// A process that has run for this long defers no orphan, so that its statistics include them all.
+const DEFERRAL_MAX: Duration = Duration::from_secs(60);
+
 /// Finds the orphans of one destination, commits their ring records to their spools, and passes
 /// those spools to the sender.
 pub(crate) struct Adoption {
@@ -70,7 +76,9 @@ pub(crate) struct Adoption {
     postponed: HashMap<InstanceId, Moment>,
     /// When the orphans of other worker numbers are adopted, if some are waiting for successors.
     successors_due: Option<Moment>,
-    /// Orphans that belong to another destination.
+    /// The time from which no orphan is deferred.
+    deferral_end: Moment,
+    /// Orphans that belong to another destination or key.
     others: VecSet<InstanceId>,
     /// Orphans that belong to another user, each with whether the warning about it is done.
     foreign: VecMap<InstanceId, bool>,
@@ -89,6 +97,7 @@ impl Adoption {
         Self {
             takeover_watch: is_configured.then(|| TakeoverWatch::new(own_dir)).flatten(),
             pointer: pointer_to(&slot_dirs, &shared),
+            deferral_end: shared.clock.moment().after(DEFERRAL_MAX),
             shared,
             options,
             scan_throttle: ScanThrottle::new(&slot_dirs),
@@ -162,7 +171,7 @@ impl Adoption {
             return true;
         }
 
-        if self.waiting.is_empty() {
+        if self.waiting.is_empty() && !self.shared.mailbox.adoption.is_deferring() {
             self.on_all_handed_over();
         }
         false
@@ -232,15 +241,21 @@ impl Adoption {
         }
     }
 
-    /// Scans for orphans if that was requested, or if the interval has passed and no other process
-    /// has just scanned.
+    fn may_defer(&self, now: Moment) -> bool {
+        now < self.deferral_end && !self.shared.mailbox.adoption.needs_all_orphans()
+    }
+
+    /// Scans for orphans if that was requested, if the deferred ones are needed, or if the interval
+    /// has passed and no other process has just scanned.
     fn list_if_due(&mut self) {
         let now = self.shared.clock.moment();
         let interval = self.interval();
         let scans = self.shared.mailbox.adoption.scans_requested();
         let has_new_request = mem::replace(&mut self.scans, scans) != scans;
         let is_requested = has_new_request || self.successors_due.is_some_and(|due| now >= due);
-        if !is_requested && self.listed_at.is_some_and(|at| now.since(at) < interval) {
+        let ends_deferral = self.shared.mailbox.adoption.is_deferring() && !self.may_defer(now);
+        let is_recent = self.listed_at.is_some_and(|at| now.since(at) < interval);
+        if is_recent && !is_requested && !ends_deferral {
             return;
         }
 
@@ -248,7 +263,7 @@ impl Adoption {
 
         // The first scan is never skipped, so that the statistics include all orphans.
         let is_first = self.listed_at.replace(now).is_none();
-        let is_extra = is_first || is_requested;
+        let is_extra = is_first || is_requested || ends_deferral;
         if !self.scan_throttle.should_scan() && !is_extra {
             return;
         }
@@ -269,7 +284,8 @@ impl Adoption {
 
         // Other processes may skip their scan only if this scan found nothing. A process that has
         // found work, has just started or is exiting may be gone before it finishes.
-        let has_work = !self.with_arena.is_empty() || !self.waiting.is_empty();
+        let has_queued = !self.with_arena.is_empty() || !self.waiting.is_empty();
+        let has_work = has_queued || self.shared.mailbox.adoption.is_deferring();
         let has_found_nothing = !has_work && self.successors_due.is_none() && !self.has_failed;
         if has_found_nothing && !is_extra {
             self.scan_throttle.record_scan();
@@ -319,7 +335,15 @@ impl Adoption {
     /// Queues the orphans. Those of other worker numbers wait for [`SUCCESSOR_WAIT`], unless
     /// `is_urgent`. Returns whether an orphan of another destination is new.
     fn list(&mut self, now: Moment, is_urgent: bool) -> bool {
-        let inventory = self.scan();
+        let mut inventory = self.scan();
+        if inventory.has_skipped() && !self.may_defer(now) {
+            // If it stays, it can only overstate the sizes of the slots.
+            let _kept = inventory.remove_index();
+            self.slot_dirs = self.slot_dirs.clone().without_index();
+            inventory = self.scan();
+        }
+        self.shared.mailbox.adoption.set_deferring(inventory.has_skipped());
+
         let orphans = inventory.orphans();
         let is_there = |instance: &InstanceId| orphans.iter().any(|it| it.instance == *instance);
         self.postponed.retain(|instance, at| is_there(instance) && now.since(*at) < RETRY_AFTER);

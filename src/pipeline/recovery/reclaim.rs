@@ -66,7 +66,7 @@ const SLOT_OVERHEAD_BYTES: u64 = 16 << 10;
 ///
 /// It commits their ring records and removes their arenas. Under `spool.full=drop_oldest`, it
 /// evicts the oldest records that exceed the quota. It also merges orphans that have no records
-/// left. `scan` is replaced if any orphan was opened.
+/// left, and indexes the others. `scan` is replaced if any orphan was opened.
 // Not inlined, to keep the stack of an opening client small.
 #[inline(never)]
 pub(in crate::pipeline) fn run(
@@ -77,12 +77,12 @@ pub(in crate::pipeline) fn run(
     counters: &BatchCounters,
 ) {
     let options = OnceCell::new();
-    let mut reclaimer = Reclaimer { slot_dirs, scan, settings, clock, counters, options };
+    let opened = Vec::new();
+    let mut reclaimer = Reclaimer { slot_dirs, scan, settings, clock, counters, options, opened };
     reclaimer.recover_rings();
 
     let inventory = slot_dirs.inventory(reclaimer.scan);
-    let orphans = inventory.reclaimable_without_arena();
-    let mut orphans = Vec::from_iter(orphans.iter().map(|it| (it.instance, it.segment_bytes())));
+    let mut orphans = inventory.reclaimable_without_arena();
     if orphans.is_empty() {
         return;
     }
@@ -97,6 +97,8 @@ pub(in crate::pipeline) fn run(
     if plan.merges {
         reclaimer.merge(orphans.iter().filter(|(_, bytes)| *bytes == 0).map(|it| it.0).collect());
     }
+
+    let _read_by_the_next = slot_dirs.inventory(reclaimer.scan).write_index(&reclaimer.opened);
 }
 
 /// What a starting client does with the orphans that have no arena.
@@ -112,7 +114,7 @@ impl Plan {
     fn of(inventory: &slots::Inventory, is_filling: bool, quota_bytes: u64) -> Self {
         let orphans = inventory.reclaimable_without_arena();
         let is_piling_up = is_filling || orphans.len() > WORKERS_MAX;
-        let orphan_bytes: u64 = orphans.iter().map(|orphan| orphan.segment_bytes()).sum();
+        let orphan_bytes: u64 = orphans.iter().map(|(_, bytes)| bytes).sum();
         let is_excessive = orphan_bytes / WORKERS_QUOTAS_MAX > quota_bytes;
         let evicts = is_piling_up || is_excessive || !inventory.has_running_process();
         Self { evicts, merges: is_piling_up }
@@ -126,6 +128,8 @@ struct Reclaimer<'a> {
     clock: &'a Clock,
     counters: &'a BatchCounters,
     options: OnceCell<Options>,
+    /// The orphans that it may have changed.
+    opened: Vec<InstanceId>,
 }
 
 impl Reclaimer<'_> {
@@ -140,6 +144,7 @@ impl Reclaimer<'_> {
         work: impl FnOnce(OpenOrphan) -> Result<Option<T>, AdoptError>,
     ) -> Option<T> {
         *self.scan = Scan::default();
+        self.opened.push(instance);
         let slot = self.slot_dirs.adopt(place, instance)?;
 
         let options = self.options.get_or_init(|| {
@@ -346,6 +351,7 @@ mod tests {
             clock: &Clock::start(),
             counters: &BatchCounters::default(),
             options: OnceCell::new(),
+            opened: Vec::new(),
         };
         reclaimer.shrink(instance, 1);
         assert!(arena.exists());

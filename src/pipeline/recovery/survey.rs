@@ -10,13 +10,14 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use crate::config::{Destination, Member, Service, Settings};
+use crate::config::{Destination, KeyHash, Member, Service, Settings};
 use crate::pipeline::shared::advice;
 use crate::primitives::checksum::crc32c;
 use crate::primitives::ids::InstanceId;
 use crate::primitives::plural::counted;
 use crate::primitives::sort;
 use crate::primitives::warning::{REBOOT_ERASES, Warning, WarningKind};
+use crate::storage::slots::claim::{Claim, Claimant};
 use crate::storage::slots::{
     self, Base, COUNTED_BYTES_MAX, Contents, ForeignBacklog, FoundSlot, Owners, Program, Scan,
     SlotDirs, claim, erased,
@@ -221,7 +222,25 @@ impl<'a> Survey<'a> {
         roots.extend_from_slice(former_roots);
 
         let program = Program::of_client(settings);
-        Self { settings, service, scan, program, base_roots, roots, all: OnceCell::new() }
+        let all = OnceCell::new();
+        let survey = Self { settings, service, scan, program, base_roots, roots, all };
+
+        // Adoption delivers the indexed orphans, and they have nothing to warn of.
+        for member in service.members.iter().filter(|it| !it.adopter.destination().is_local()) {
+            for root in survey.base_roots.iter().chain(&member.spool_dir) {
+                scan.skip_indexed(survey.claimant(member), root);
+            }
+        }
+        survey
+    }
+
+    fn claimant<'m>(&'m self, member: &'m Member) -> Claimant<'m> {
+        Claimant {
+            name: &member.name,
+            adopter: Some(&member.adopter),
+            service: Some(self.service),
+            program: self.program.as_ref(),
+        }
     }
 
     fn search(&self, owners: Owners) -> Vec<FoundSlot> {
@@ -232,8 +251,11 @@ impl<'a> Survey<'a> {
     /// may be this program before it has moved, so its backlog causes a warning.
     fn orphans(&self) -> Vec<FoundSlot> {
         let mut orphans = self.search(Owners::Dead);
-        let is_unrelated = |(own, other): (&Program, &Program)| own.name() != other.name();
-        orphans.retain(|slot| !self.programs(slot).is_some_and(is_unrelated));
+        let own = self.program.as_ref().map(Program::name);
+        orphans.retain(|slot| {
+            !self.is_of_another_program(slot)
+                || slot.notes.program.as_ref().map(Program::name) == own
+        });
 
         // The callers map their arenas.
         if !orphans.is_empty() && self.settings.spool.sigbus_guard {
@@ -260,14 +282,17 @@ impl<'a> Survey<'a> {
     fn count_unread(&self) -> (u64, bool) {
         let name = &self.settings.client.name;
         let is_unread = |slot: &&FoundSlot| {
-            claim::recipient(slot, self.service).is_some_and(|it| it.name == *name)
+            self.recipient(slot).is_some_and(|it| it.name == *name)
                 && !self.is_left_behind(slot)
                 && !self.is_served(slot)
                 && slot.other_user().is_none()
         };
 
         let mut budget_bytes = COUNTED_BYTES_MAX;
-        count_records(&Vec::from_iter(self.orphans().iter().filter(is_unread)), &mut budget_bytes)
+        let orphans = self.orphans();
+        let unread = Vec::from_iter(orphans.iter().filter(is_unread));
+        let (count, is_exact) = count_records(&unread, &mut budget_bytes);
+        (count, is_exact && !self.scan.has_skipped())
     }
 
     fn left_behind_for_receivers(&self) -> Vec<InstanceId> {
@@ -290,13 +315,19 @@ impl<'a> Survey<'a> {
         left
     }
 
-    /// Returns our program and that of `slot`, if both clients have no `name`.
-    fn programs<'s>(&'s self, slot: &'s FoundSlot) -> Option<(&'s Program, &'s Program)> {
-        self.program.as_ref().zip(slot.notes.program.as_ref())
+    /// Returns the claim of each of the client's destinations on `slot`.
+    fn claims(&self, slot: &FoundSlot) -> impl Iterator<Item = (&Member, Claim)> {
+        let members = self.service.members.iter();
+        members.map(|member| (member, claim::claim(slot.label(), self.claimant(member))))
+    }
+
+    /// Returns the destination that adopts `slot`, if it searches there.
+    fn recipient(&self, slot: &FoundSlot) -> Option<&Member> {
+        self.claims(slot).find(|(_, claim)| claim.may_deliver()).map(|(member, _)| member)
     }
 
     fn is_of_another_program(&self, slot: &FoundSlot) -> bool {
-        self.programs(slot).is_some_and(|(own, other)| own != other)
+        self.claims(slot).all(|(_, claim)| claim == Claim::OtherProgram)
     }
 
     fn warnings(&self, is_wanted: IsWanted<'_>) -> Vec<Warning> {
@@ -334,7 +365,8 @@ impl<'a> Survey<'a> {
     fn backlogs<'s>(&self, orphans: &'s [FoundSlot]) -> Vec<Vec<&'s FoundSlot>> {
         let left = Vec::from_iter(orphans.iter().filter(|slot| self.is_left_behind(slot)));
         sort::groups(left, |it| {
-            (&it.name, &it.notes.program, it.spool_root(), it.destination_name())
+            let key = it.notes.key.map(KeyHash::id);
+            (&it.name, &it.notes.program, it.spool_root(), it.destination_name(), key)
         })
     }
 
@@ -343,8 +375,7 @@ impl<'a> Survey<'a> {
         let is_searched = |member: &Member| {
             self.base_roots.iter().any(|it| it == root) || member.spool_dir.as_deref() == Some(root)
         };
-        let is_adopted = claim::recipient(slot, self.service).is_some_and(is_searched)
-            && !self.is_of_another_program(slot);
+        let is_adopted = self.recipient(slot).is_some_and(is_searched);
         // Without its spool root, as on a disk that is not mounted, nothing can deliver a slot.
         !is_adopted && root.is_dir() && !self.is_served(slot)
     }
@@ -354,7 +385,7 @@ impl<'a> Survey<'a> {
         if self.is_of_another_program(slot) {
             return None;
         }
-        claim::recipient(slot, self.service).or_else(|| self.service.successor(slot.left()?))
+        self.recipient(slot).or_else(|| self.service.successor(slot.left()?))
     }
 
     /// Returns whether a running process may adopt the orphan.
@@ -376,6 +407,8 @@ impl<'a> Survey<'a> {
         let bound = if is_exact { "" } else { "at least " };
         let records = counted(count, "record");
         let from = slot.destination_name().map(|it| format!(" for {it}")).unwrap_or_default();
+        let has_other_key = self.claims(slot).any(|(_, claim)| claim == Claim::OtherKey);
+        let key = if has_other_key { " with another key" } else { "" };
         let to = self.replacement(slot);
         let place = match to.map(|to| to.adopter.destination().name(Some(&to.url.text))) {
             // What differs may be a secret, so neither name has it.
@@ -383,6 +416,7 @@ impl<'a> Survey<'a> {
                 "there with this run's options".to_owned()
             }
             Some(name) => format!("to {name}"),
+            None if has_other_key => "there with the credentials of their tenant".to_owned(),
             None => "there".to_owned(),
         };
 
@@ -409,8 +443,8 @@ impl<'a> Survey<'a> {
         let reboot = if is_volatile { REBOOT_ERASES } else { "" };
 
         let message = format!(
-            "{run} left {left} in the spool{from}, which this run does not deliver{reboot}; to \
-             send {them} {place}, run `{command}`; to give {them} up, add --discard"
+            "{run} left {left} in the spool{from}{key}, which this run does not deliver{reboot}; \
+             to send {them} {place}, run `{command}`; to give {them} up, add --discard"
         );
         Some(Warning { kind: WarningKind::Undelivered, count, message })
     }

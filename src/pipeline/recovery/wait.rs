@@ -105,7 +105,10 @@ pub(in crate::pipeline) fn are_orphans_delivered(shared: &DestinationContext) ->
 /// will for now, and has removed the empty ones. That needs only the disk.
 pub(in crate::pipeline) fn for_adoption(shared: &DestinationContext, deadline: Duration) {
     let adoption = &shared.mailbox.adoption;
-    let is_opening = || adoption.phase() == Phase::Scanning && !adoption.parking().wants_slot;
+    let is_opening = || {
+        let is_paused = adoption.is_deferring() || adoption.parking().wants_slot;
+        adoption.phase() == Phase::Scanning && !is_paused
+    };
     let is_removing =
         || adoption.has_unexamined() && shared.counters.sender().stored_bytes <= EXAMINED_BYTES_MAX;
 

@@ -24,6 +24,10 @@ pub(crate) struct AdoptionState {
     phase: AtomicU8,
     /// Whether a later scan has found several orphans, and has not handed all of them over yet.
     is_adopting_several: AtomicBool,
+    /// Whether the latest scan has left orphans unread, because the sender has no use for them yet.
+    is_deferring: AtomicBool,
+    /// Whether the sender has had a connection, or has had to evict records.
+    needs_all_orphans: AtomicBool,
     /// The spools that wait for the sender to take them.
     adopted: Mutex<Vec<SpoolHandle>>,
     /// Whether the sender has yet to find out if some adopted spool is drained, and to remove it.
@@ -86,6 +90,29 @@ impl AdoptionState {
     pub(crate) fn expects_orphans(&self) -> bool {
         // Acquire: pairs with `set_adopting_several`.
         self.is_adopting_several.load(Ordering::Acquire) || self.has_adopted()
+    }
+
+    pub(crate) fn set_deferring(&self, is_deferring: bool) {
+        // Relaxed: see `is_deferring`.
+        self.is_deferring.store(is_deferring, Ordering::Relaxed);
+    }
+
+    pub(crate) fn is_deferring(&self) -> bool {
+        // Relaxed: other threads only bound a wait or word a warning by it.
+        self.is_deferring.load(Ordering::Relaxed)
+    }
+
+    /// Asks for the orphans that adoption has deferred, and that it defer no others.
+    pub(crate) fn request_all_orphans(&self) {
+        // Relaxed: see `needs_all_orphans`.
+        if !self.needs_all_orphans.swap(true, Ordering::Relaxed) {
+            self.wake_adopter();
+        }
+    }
+
+    pub(crate) fn needs_all_orphans(&self) -> bool {
+        // Relaxed: the flag publishes no other data.
+        self.needs_all_orphans.load(Ordering::Relaxed)
     }
 
     /// Hands an adopted spool to the sender.

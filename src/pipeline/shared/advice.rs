@@ -25,11 +25,12 @@ pub(crate) fn drain_in(root: &Path, name: &str) -> String {
     format!("logdrive drain {} {flag}", shell::quoted(&root.to_string_lossy()))
 }
 
-/// Narrows `command`, a result of [`drain`], to the destination of `slot`, and redirects it to
-/// `to` if that is given.
+/// Narrows `command`, a result of [`drain`], to the destination and key of `slot`, and redirects
+/// it to `to` if that is given.
 pub(crate) fn drain_from(command: String, slot: &FoundSlot, to: Option<&StoredUrl>) -> String {
     let mut words = vec![command];
     words.extend(slot.destination_name().map(|from| shell::flag("--from", &from)));
+    words.extend(slot.notes.key.map(|key| shell::flag("--key", &key.id())));
     if let Some(to) = to {
         words.push(shell::flag("--to", &to.text));
         // The shell refuses this until it is filled in, so no record goes to the wrong path.

@@ -20,6 +20,7 @@
 //! | `moving-*.seg` | A segment being renamed |
 //! | `quarantine/` | Unrecognized files, and corrupt ranges. It is never deleted automatically. |
 //! | `@slots/looked-*` | Its modification time is that of the last scan for orphans, or warning |
+//! | `@slots/looked-index-*` | The orphans that have piled up (see `inventory/index.rs`) |
 //! | `@slots/client-NAME` | Nothing. The slots are of one of several destinations of `NAME`. |
 //! | `.owner-*` | Nothing. It is removed at once, and shows whether a volume forces an owner. |
 //! | `@figures/<instance>` | Statistics as JSON, written every second |

@@ -21,7 +21,7 @@
 //!
 //! A slot is an *orphan* when its lock is free and its owner has exited; no timeout is involved.
 //! The next process with the same name *adopts* it: it delivers the records and removes the slot.
-//! Without a name, it must be the same [`Program`].
+//! Without a name, it must be the same [`Program`]. [`claim`] has all the conditions.
 //!
 //! A slot belongs to one user, and only that user's processes adopt it. A process that changes
 //! users finishes its slots through the files that it has open, and leaves their removal to the
@@ -65,6 +65,8 @@ pub(crate) use inventory::contents::{COUNTED_BYTES_MAX, Contents};
 #[cfg(feature = "cli")]
 pub(crate) use inventory::foreign::find_unreadable;
 pub(crate) use inventory::foreign::{ForeignBacklog, find_foreign, other_user};
+#[cfg(feature = "cli")]
+pub(crate) use inventory::found::find_by;
 pub(crate) use inventory::found::{FoundSlot, Owner, Owners, find, search};
 pub(crate) use inventory::repair::{make_slots_of_lost_rings, remove_unfinished};
 #[cfg(test)]

@@ -18,6 +18,8 @@
 //! | `settings QUERY` | How the writer encoded its records. |
 //! | `program CHECKSUM NAME` | The program of a client without a `name`. |
 //! | `url URL` | The destination with its options, then the names of those that may be secret. |
+//! | `key HASH` | The salted hash of the destination's key (see `config/tenant_key.rs`). |
+//! | `refused` | The server has refused that key, and not accepted it since. |
 //! | `beside DESTINATION` | Another destination of the client. It may be repeated. |
 //! | `end TEXT` | An end that no receiver has been told. It may be repeated. |
 //!
@@ -31,7 +33,7 @@ use std::ops::Range;
 use std::path::Path;
 use std::{fmt, fs, io};
 
-use crate::config::{Destination, writer_settings};
+use crate::config::{Destination, KeyHash, writer_settings};
 use crate::primitives::end::{End, EndKind};
 use crate::primitives::ids::InstanceId;
 use crate::storage::slots::Program;
@@ -52,6 +54,8 @@ const PENDING_PREFIX: &str = "pending ";
 const SETTINGS_PREFIX: &str = "settings ";
 const PROGRAM_PREFIX: &str = "program ";
 const URL_PREFIX: &str = "url ";
+const KEY_PREFIX: &str = "key ";
+const KEY_REFUSED: &str = "refused";
 const BESIDE_PREFIX: &str = "beside ";
 const END_PREFIX: &str = "end ";
 /// The read limit. The settings come from a URL or options of at most 64 KiB, and are escaped. The
@@ -88,6 +92,10 @@ pub(crate) struct Notes {
     pub(crate) program: Option<Program>,
     /// How to reach the slot's destination (see `config::StoredUrl`).
     pub(crate) url: Option<String>,
+    /// `None` if the destination had no key, or the slot is older than release 0.3.0.
+    pub(crate) key: Option<KeyHash>,
+    /// Whether the server has refused that key, and not accepted it since.
+    pub(crate) is_key_refused: bool,
     /// The other destinations of the same client.
     pub(crate) beside: Vec<Destination>,
     /// The ends to tell once the slot's records are delivered: its own, and any it has taken over.
@@ -136,6 +144,8 @@ impl Notes {
             reads_pipes: has(PIPES),
             pending: values(PENDING_PREFIX).find_map(parse_range).unwrap_or(0..0),
             program: values(PROGRAM_PREFIX).find_map(Program::parse),
+            key: values(KEY_PREFIX).find_map(KeyHash::parse),
+            is_key_refused: has(KEY_REFUSED),
             beside: values(BESIDE_PREFIX).filter_map(Destination::parse).collect(),
             ends: values(END_PREFIX).filter_map(End::parse).collect(),
             settings,
@@ -236,6 +246,12 @@ impl fmt::Display for Notes {
         if let Some(url) = &self.url {
             writeln!(f, "{URL_PREFIX}{url}")?;
         }
+        if let Some(key) = &self.key {
+            writeln!(f, "{KEY_PREFIX}{key}")?;
+        }
+        if self.is_key_refused {
+            writeln!(f, "{KEY_REFUSED}")?;
+        }
         for other in &self.beside {
             writeln!(f, "{BESIDE_PREFIX}{}", other.stored())?;
         }
@@ -260,6 +276,7 @@ mod tests {
     fn golden_lines_are_read_and_written() {
         let lines = "adopted\nerased\ndiscarded\nrings\nrereads\npipes\npending 4 9\n\
             settings format=text\nprogram 0123abcd shop.py\nurl kafka://a:1/t\n\
+            key 0123456789abcdef 00000001 00000002\nrefused\n\
             beside receivers://srv=file:///a.log\nbeside kafka://b:1\n";
         // Release 0.2.5 has written `left`.
         assert_eq!(read("1 2 3 4", &format!("later\nleft\n{lines}url torn")).to_string(), lines);

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::time::UNIX_EPOCH;
 use std::{fs, io};
 
-use crate::config::Destination;
+use crate::config::{Adopter, Destination};
 use crate::primitives::end::End;
 use crate::primitives::ids::{InstanceId, SourcePosition};
 use crate::primitives::loss::Loss;
@@ -21,6 +21,7 @@ use crate::storage::slots::files::{
     mark_application_dir, marked_client, overwrite, read_positions, write_destination,
     write_positions,
 };
+use crate::storage::slots::inventory::claim::Login;
 use crate::storage::slots::notes::{Notes, names, write_slot_file};
 use crate::storage::slots::{SlotError, StatsFileReader, loss_files};
 use crate::sys::faults::{Point, crash_point};
@@ -188,6 +189,17 @@ impl Slot {
     pub(crate) fn note_discarded(&mut self) -> io::Result<()> {
         self.notes.is_discarded = true;
         self.save_notes()
+    }
+
+    /// Notes what the server has said of the key of `client`, if the slot was written with that.
+    pub(crate) fn note_login(&mut self, client: &Adopter, login: Login) {
+        let is_refused = login == Login::Refused;
+        let is_news = self.notes.is_key_refused != is_refused;
+        if is_news && self.notes.key.is_some_and(|key| client.has_key(key)) {
+            self.notes.is_key_refused = is_refused;
+            // Dropping the slot tries again.
+            let _kept = self.save_notes();
+        }
     }
 
     /// Returns the noted range of the spool's pending records. All earlier ones are resolved.

@@ -177,6 +177,7 @@ impl SlotDirs {
         for member in &settings.service.members {
             if member.name == settings.client.name {
                 self.notes.url = Some(member.url.to_string());
+                self.notes.key = member.adopter.key.as_ref().map(|key| key.hash);
             } else {
                 self.notes.beside.push(member.adopter.destination().clone());
             }
@@ -258,6 +259,12 @@ impl SlotDirs {
             there.name.clone_from(&location.name);
         }
         there
+    }
+
+    /// Has its scans read even the orphans that have piled up in an outage.
+    pub(crate) fn without_index(mut self) -> Self {
+        self.searcher.ignores_index = true;
+        self
     }
 
     /// Lists all [locations](Self::locations) now.
@@ -444,7 +451,7 @@ impl SlotDirs {
 
     /// Scans for orphans, and adopts one after the other as the iterator advances.
     pub(crate) fn adopt_orphans(&self) -> impl Iterator<Item = Slot> {
-        let inventory = self.scan();
+        let inventory = self.clone().without_index().scan();
         let orphans = inventory.orphans().into_iter().map(|it| (it.location.clone(), it.instance));
         let orphans = Vec::from_iter(orphans);
         orphans.into_iter().filter_map(|(location, instance)| self.adopt(&location, instance))

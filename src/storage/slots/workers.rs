@@ -12,6 +12,7 @@ use std::time::Duration;
 use crate::config::writer_settings;
 use crate::primitives::vec_map::VecSet;
 use crate::storage::slots::files::SLOT_FILE;
+use crate::storage::slots::inventory::claim::{Claim, Claimant, claim};
 use crate::storage::slots::inventory::{Entry, Inventory, Scan, Searcher};
 use crate::storage::slots::location::Location;
 use crate::sys::fs::file;
@@ -95,14 +96,20 @@ pub(super) fn taken_by_other_names(
     let mut taken = VecSet::new();
     let service = writer_settings::service(settings);
 
+    let has_our_destination = |slot: &Entry| {
+        let namesake = Claimant::in_place_of(slot.label(), searcher.adopter.as_deref());
+        // Another name's key may well be of the same tenant, and so share its streams.
+        let claim = claim(slot.label(), namesake);
+        claim.may_deliver() || claim == Claim::OtherKey
+    };
     let may_have_others = |name: &&str| *name != searcher.name || searcher.program.is_some();
     for name in scan.listing(ring).texts().filter(may_have_others).take(OTHER_NAMES_MAX) {
         for slot in scan.entries(&Location::new(ring, ring, name)) {
             if let Some(line) = &slot.notes().settings
                 && let Some(number) = writer_settings::worker(line)
                 && writer_settings::service(line) == service
-                && searcher.takes(&slot)
-                && (name != searcher.name || !searcher.is_of_our_program(&slot))
+                && has_our_destination(&slot)
+                && (name != searcher.name || searcher.claim(&slot) == Claim::OtherProgram)
             {
                 taken.insert(number);
             }

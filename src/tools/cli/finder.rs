@@ -203,12 +203,17 @@ impl Finder {
     /// Returns the slots, sorted by name and instance. Directories that cannot be listed are
     /// skipped.
     pub(crate) fn slots(&self) -> Vec<FoundSlot> {
+        self.slots_of(&Scan::default())
+    }
+
+    /// Like [`Finder::slots`], but without those that `scan` skips.
+    pub(crate) fn slots_of(&self, scan: &Scan) -> Vec<FoundSlot> {
         let mut slots = Vec::new();
         for Place { root, seen_as_root } in &self.places {
-            let scan = Scan::below(seen_as_root);
+            let scan = scan.again_below(seen_as_root);
             slots.extend(slots::search(&scan, slice::from_ref(root), None, Owners::Any));
         }
-        slots.extend(self.spool_roots.iter().flat_map(|root| slots::find(root)).flatten());
+        slots.extend(self.spool_roots.iter().flat_map(|root| slots::find_by(scan, root)));
         slots.extend(self.named.iter().flat_map(|dir| fallback::find_in_default_root(dir)));
         slots.extend(self.erased.iter().map(|erased| erased.slot.clone()));
 

@@ -1,6 +1,6 @@
 //! Recovers the orphaned spools of other programs on this host.
 //!
-//! A spool is recovered if it has the same destination as a client of the command. The command
+//! A spool is recovered if it has the destination and key of a client of the command. The command
 //! starts a client under the spool's name, and closes it when everything is delivered. If a running
 //! process wants the spool too, its lock decides. After `sidecar --drain-on-exit` and `run`, no
 //! program will restart, so their exit waits for all such spools.
@@ -15,8 +15,8 @@ use crate::config::{Adopter, ClientKind, Settings};
 use crate::primitives::clock::Clock;
 use crate::primitives::ids::Moment;
 use crate::primitives::plural::counted;
-use crate::storage::slots::claim::{self, Claim};
-use crate::storage::slots::{self, Contents, ForeignBacklog, FoundSlot, Owner, Scan};
+use crate::storage::slots::claim::{self, Claim, Claimant};
+use crate::storage::slots::{self, Contents, ForeignBacklog, FoundSlot, Owner, Scan, SlotDirs};
 use crate::sys::backport;
 use crate::tools::cli::finder::{self, Finder};
 use crate::{Client, Config, InstanceId};
@@ -34,6 +34,14 @@ const CLOSE_DEADLINE: Duration = Duration::from_secs(1);
 /// Identifies the orphaned spools that one temporary client recovers: the `name` option of the dead
 /// processes, and the directory that contains their spools.
 type SpoolKey = (String, PathBuf);
+
+/// The orphans to list, by what the command can do about them.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Orphans {
+    Deliverable,
+    /// Their destination or key is another one, or their destination is unknown.
+    Elsewhere,
+}
 
 /// The recovering clients and the orphans seen so far.
 pub(crate) struct OrphanRecovery {
@@ -72,7 +80,7 @@ impl OrphanRecovery {
 
         let outputs = outputs();
         let earlier = mem::take(&mut self.orphaned);
-        for (output, slot) in outputs.orphans(Claim::Ours) {
+        for (output, slot) in outputs.orphans(Orphans::Deliverable) {
             self.orphaned.insert(slot.instance);
             if earlier.contains(&slot.instance) && self.recover(output, &slot) {
                 self.tried.insert(slot.instance);
@@ -96,7 +104,7 @@ impl OrphanRecovery {
 
         // The clients work while the command's own stop, which can take all of the time. Those
         // adopt and report the orphans of their names themselves.
-        for (output, slot) in outputs.orphans(Claim::Ours) {
+        for (output, slot) in outputs.orphans(Orphans::Deliverable) {
             if slot.name != output.settings.client.name {
                 self.recover(output, &slot);
             }
@@ -110,7 +118,7 @@ impl OrphanRecovery {
                 break;
             }
 
-            for (output, slot) in outputs.orphans(Claim::Ours) {
+            for (output, slot) in outputs.orphans(Orphans::Deliverable) {
                 self.recover(output, &slot);
             }
             if self.clients.is_empty() {
@@ -170,6 +178,13 @@ impl Output {
         Some(Self { adopter: Adopter::from(&settings), config, settings, rings })
     }
 
+    /// Returns whether `orphan` was written for this output. Its name is not the command's, so
+    /// nothing else shows that its records belong here.
+    fn takes(&self, orphan: &FoundSlot) -> bool {
+        let client = Claimant::in_place_of(orphan.label(), Some(&self.adopter));
+        claim::claim(orphan.label(), client) == Claim::Ours
+    }
+
     fn start_client(&self, orphan: &FoundSlot) -> Result<Client, Box<dyn Error>> {
         let mut config = self.config.clone();
         config.adapt_to(ClientKind::Temporary);
@@ -201,28 +216,39 @@ impl Outputs {
 
     /// Lists the selected orphans that still wait for delivery.
     pub(crate) fn undelivered(&self) -> Vec<FoundSlot> {
-        self.orphans(Claim::Ours).into_iter().map(|(_, slot)| slot).collect()
+        self.orphans(Orphans::Deliverable).into_iter().map(|(_, slot)| slot).collect()
+    }
+
+    /// Returns a scan that skips the indexed orphans of the command's own clients. The oldest of
+    /// those stand for the rest.
+    fn scan(&self) -> Scan {
+        let scan = Scan::default();
+        for destination in self.all.iter().flat_map(|it| it.settings.all_destinations()) {
+            let _has_read_the_index = SlotDirs::of(destination).inventory(&scan);
+        }
+        scan
     }
 
     fn close_deadline(&self) -> Duration {
         self.all.iter().map(|it| it.settings.client.close_deadline).max().unwrap_or_default()
     }
 
-    /// Lists the selected orphans on which an output has the `wanted` claim.
-    fn orphans(&self, wanted: Claim) -> Vec<(&Output, FoundSlot)> {
+    /// Lists the selected orphans of the `wanted` kind, except those of other users.
+    fn orphans(&self, wanted: Orphans) -> Vec<(&Output, FoundSlot)> {
         let mut orphans = BTreeMap::new();
         for output in &self.all {
-            let found = Finder::in_dirs(slice::from_ref(&output.rings)).slots();
+            let found = Finder::in_dirs(slice::from_ref(&output.rings)).slots_of(&self.scan());
             let (dead, mut running): (Vec<_>, Vec<_>) =
                 found.into_iter().partition(|slot| slot.owner == Owner::Dead);
 
             // A process that is delivering some orphans may have parked others, which have no lock.
             // Taking one would reorder the records of a key.
-            running.retain(|slot| slot.notes.is_adopted || wanted != Claim::Ours);
+            running.retain(|slot| slot.notes.is_adopted || wanted == Orphans::Elsewhere);
 
             for orphan in dead {
                 if self.selects(output, &orphan)
-                    && claim::classify(&orphan, &output.adopter) == wanted
+                    && output.takes(&orphan) == (wanted == Orphans::Deliverable)
+                    && orphan.other_user().is_none()
                     && !running.iter().any(|slot| claim::may_adopt(slot, &orphan))
                 {
                     orphans.entry(orphan.instance).or_insert((output, orphan));
@@ -240,7 +266,7 @@ impl Outputs {
 
     /// Lists the selected backlogs that the command cannot deliver, because of their user.
     pub(crate) fn of_other_users(&self) -> Vec<ForeignBacklog> {
-        let scan = Scan::default();
+        let scan = self.scan();
         let mut backlogs = Vec::new();
         for Output { rings, settings, .. } in &self.all {
             let service = self.service.as_deref();
@@ -261,13 +287,13 @@ impl Outputs {
     }
 
     fn has_destination_of(&self, orphan: &FoundSlot) -> bool {
-        self.all.iter().any(|it| claim::classify(orphan, &it.adopter) != Claim::OtherDestination)
+        self.all.iter().any(|it| it.takes(orphan))
     }
 
-    /// Lists the orphans that have records for another destination.
+    /// Lists the orphans that have records for another destination or key.
     pub(crate) fn of_other_destinations(&self) -> Vec<FoundSlot> {
-        let orphans = self.orphans(Claim::OtherDestination).into_iter().map(|(_, slot)| slot);
-        let own = orphans.filter(|it| it.other_user().is_none() && !self.has_destination_of(it));
+        let orphans = self.orphans(Orphans::Elsewhere).into_iter().map(|(_, slot)| slot);
+        let own = orphans.filter(|it| !self.has_destination_of(it));
         own.filter(|slot| Contents::of(slot).records() > 0).collect()
     }
 }
@@ -287,9 +313,11 @@ pub(crate) fn describe_other_destination(slot: &FoundSlot, command: &str) -> Str
     let records = counted(Contents::of(slot).records(), "record");
     let name = &slot.name;
     let dir = finder::shown(&slot.spool_dir);
+    let (or_key, and_key) =
+        if slot.notes.key.is_some() { (" or key", " and key") } else { ("", "") };
     format!(
-        "leaving {records} of {name} for another destination in {dir}; run `logdrive drain`, or \
-         give {command} that program's URL"
+        "leaving {records} of {name} for another destination{or_key} in {dir}; run `logdrive \
+         drain`, or give {command} that program's URL{and_key}"
     )
 }
 

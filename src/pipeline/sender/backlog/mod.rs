@@ -24,7 +24,7 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::config::{Settings, SpoolOrder};
+use crate::config::{Adopter, Settings, SpoolOrder};
 use crate::outputs::session::Routing;
 use crate::pipeline::sender::backlog::arrivals::Arrivals;
 use crate::pipeline::sender::backlog::order_hold::{OrderHold, Progress};
@@ -43,6 +43,7 @@ use crate::primitives::vec_map::{VecMap, VecSet};
 use crate::primitives::warning::{Warning, WarningKind};
 use crate::stats::Counters;
 use crate::stats::losses::{LossReason, Losses, Scope};
+use crate::storage::slots::claim::Login;
 use crate::storage::spool::send_log::{EntryId, SavedBatch};
 use crate::storage::spool::{
     DropReason, Entry, Frame, QueueClass, QueueInfo, QueueKey, Queueing, Reader, Resolution,
@@ -243,6 +244,7 @@ pub(super) struct Backlog {
     /// The topics of the records in `losses`.
     affected: VecSet<(InstanceId, DropReason, Arc<str>)>,
     order_hold: OrderHold,
+    adopter: Adopter,
     /// The number of records from adopted spools that this process has delivered.
     pub(super) adopted_delivered: u64,
     /// The records from adopted spools that this process has dropped or found damaged.
@@ -287,6 +289,7 @@ impl Backlog {
             losses: Vec::new(),
             affected: VecSet::new(),
             order_hold: OrderHold::new(settings),
+            adopter: Adopter::from(settings),
             adopted_delivered: 0,
             earlier_losses: Losses::default(),
         }
@@ -594,6 +597,17 @@ impl Backlog {
     pub(super) fn open_spools(&self) -> Vec<SpoolId> {
         let open = self.spools.iter().filter(|(_, it)| matches!(it.state, State::Open(_)));
         open.map(|(id, _)| *id).collect()
+    }
+
+    /// Notes the server's answer in the open slots. Any key may deliver a backlog whose own is
+    /// refused.
+    pub(super) fn note_login(&mut self, login: Login) {
+        if self.adopter.key.is_none() {
+            return;
+        }
+        for source in self.spools.values_mut().filter_map(Spool::source) {
+            source.slot.note_login(&self.adopter, login);
+        }
     }
 
     /// Writes the collected changes of each open spool's send log.

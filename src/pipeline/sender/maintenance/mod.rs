@@ -75,6 +75,8 @@ impl Maintenance {
             return;
         }
 
+        // The oldest records may be in an orphan that is not open yet.
+        self.mailbox.adoption.request_all_orphans();
         if !deferral::compress_any(cx) {
             router.requeue_unsent(cx);
             quota::apply(&mut cx.backlog, &eviction);
@@ -178,6 +180,9 @@ impl Maintenance {
             is_online: router.is_online(cx),
             is_crowded: cx.backlog.own().reader.is_crowded(),
         };
+        if loads.is_online {
+            self.mailbox.adoption.request_all_orphans();
+        }
         self.mailbox.inventory().loads = loads;
     }
 

@@ -10,6 +10,7 @@ use crate::storage::slots::files::{
     ARENA_FILE, DESTINATION_FILE, SLOT_FILE, holds_slot_files, is_empty_but_for_the_lock, is_gone,
     is_ring_directory_only, read_destination, read_names,
 };
+use crate::storage::slots::inventory::claim::Label;
 use crate::storage::slots::location::Location;
 use crate::storage::slots::notes::Notes;
 use crate::storage::spool;
@@ -146,6 +147,10 @@ impl Entry {
     /// Like [`Entry::slot_notes`], but falls back to the notes beside the rings.
     pub(crate) fn notes(&self) -> &Notes {
         self.facts.notes.get_or_init(|| self.slot_notes().clone().or_beside_rings(&self.ring_dir()))
+    }
+
+    pub(crate) fn label(&self) -> Label<'_> {
+        Label { name: &self.location.name, destination: self.destination(), notes: self.notes() }
     }
 
     /// Returns the slot's worker number. Earlier versions have used the stream of 0.

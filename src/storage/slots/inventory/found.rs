@@ -10,6 +10,7 @@ use crate::primitives::vec_map::VecSet;
 use crate::storage::slots::files::{
     ARENA_FILE, SPOOL_DIR_FILE, UNREADABLE_ARENA_FILE, application_dir, marked_client, read_names,
 };
+use crate::storage::slots::inventory::claim::Label;
 use crate::storage::slots::inventory::entry::Entry;
 use crate::storage::slots::inventory::foreign;
 use crate::storage::slots::inventory::scan::Scan;
@@ -68,6 +69,10 @@ impl FoundSlot {
     pub(crate) fn left(&self) -> Option<Left<'_>> {
         let destination = self.destination.as_ref()?;
         Some(Left { name: &self.name, destination, beside: &self.notes.beside })
+    }
+
+    pub(crate) fn label(&self) -> Label<'_> {
+        Label { name: &self.name, destination: self.destination.as_ref(), notes: &self.notes }
     }
 
     /// Returns the user to whom the slot belongs, unless that is this process's.
@@ -170,14 +175,17 @@ pub(crate) enum Owners {
 /// ignored. Fails if `root` cannot be listed.
 pub(crate) fn find(root: &Path) -> io::Result<Vec<FoundSlot>> {
     fs::read_dir(root)?;
+    Ok(find_by(&Scan::default(), root))
+}
 
-    let scan = Scan::default();
+/// Like [`find`], but continues `scan`. A root that cannot be listed has no slots.
+pub(crate) fn find_by(scan: &Scan, root: &Path) -> Vec<FoundSlot> {
     let mut found = Vec::new();
     for name in scan.names(root, None) {
-        add_by_spools(&mut found, &scan, Location::new(root, root, &name), Owners::Any);
+        add_by_spools(&mut found, scan, Location::new(root, root, &name), Owners::Any);
     }
     sort::by(&mut found, |a, b| (&a.name, a.instance).cmp(&(&b.name, b.instance)));
-    Ok(found)
+    found
 }
 
 /// Lists the slots whose spool or arena is under one of `roots`, or in a fallback root there: those

@@ -1,10 +1,10 @@
 //! An [`Inventory`] has the slots that one destination searches, and answers questions about them.
 //!
-//! A [`Scan`] lists the directories, an [`Entry`] has the facts of one slot, and `searcher` has the
-//! rules for whose slot it is. `found` describes slots for warnings and tools, `contents` counts
-//! their records, and `claim` says who can deliver them. `foreign` finds those of other users, and
-//! `repair` completes what dead processes have left half done. This folder may use the files of
-//! `slots`, except `erased`, `scan_throttle`, `workers` and `slot_dirs`.
+//! A [`Scan`] lists the directories, an [`Entry`] has the facts of one slot, and `claim` says whose it
+//! is. `found` describes slots for warnings and tools, and `contents` counts their records.
+//! `index` spares a scan the orphans that have piled up. `foreign` finds those of other users, and `repair` completes what dead processes have left half
+//! done. This folder may use the files of `slots`, except
+//! `erased`, `scan_throttle`, `workers` and `slot_dirs`.
 //!
 //! An inventory may be outdated at once, so it only selects candidates. Whoever acts on a slot
 //! takes its lock and checks again, and each search for orphans to adopt begins with a new scan.
@@ -14,6 +14,7 @@ pub(super) mod contents;
 mod entry;
 pub(super) mod foreign;
 pub(super) mod found;
+mod index;
 pub(super) mod repair;
 mod scan;
 mod searcher;
@@ -21,6 +22,7 @@ mod searcher;
 use std::os::unix::fs::MetadataExt;
 use std::path::PathBuf;
 use std::rc::Rc;
+use std::{fs, io};
 
 use crate::config::Destination;
 use crate::primitives::ids::InstanceId;
@@ -32,7 +34,9 @@ use crate::storage::spool::BLOCK_BYTES;
 use crate::storage::spool::ledger::LEDGER_FILE;
 use crate::sys::process;
 
+use claim::Claim;
 pub(crate) use entry::Entry;
+use index::{Index, Row};
 pub(crate) use scan::Scan;
 pub(super) use searcher::Searcher;
 
@@ -44,6 +48,8 @@ pub(crate) struct Inventory {
     /// The directory of the spools at each location.
     listings: Vec<Rc<Listing>>,
     entries: Vec<Rc<Entry>>,
+    /// Our orphans at the first location that are not among the `entries`.
+    index: Rc<Index>,
     /// The slots whose spool directory was deleted, emptied or never created.
     lost_rings: Vec<Rc<Entry>>,
 }
@@ -51,8 +57,14 @@ pub(crate) struct Inventory {
 impl Inventory {
     /// Takes the inventory of the slots that have a spool directory at one of `locations`.
     pub(super) fn of_spools(searcher: &Searcher, locations: Vec<Location>, scan: &Scan) -> Self {
+        let index = if searcher.ignores_index {
+            Rc::default()
+        } else {
+            scan.index(searcher.claimant(), &locations[0])
+        };
         Self {
             searcher: searcher.clone(),
+            index,
             listings: locations.iter().map(|it| scan.listing(&it.folder(&it.spool))).collect(),
             entries: locations.iter().flat_map(|it| scan.entries(it)).collect(),
             lost_rings: Vec::new(),
@@ -102,7 +114,7 @@ impl Inventory {
 
     /// Returns whether this destination may deliver the slot's records.
     pub(crate) fn is_ours(&self, slot: &Entry) -> bool {
-        self.searcher.is_ours(slot)
+        self.searcher.claim(slot).may_deliver()
     }
 
     /// Returns whether there is a slot, of a running process or not, that [is ours](Self::is_ours).
@@ -112,7 +124,47 @@ impl Inventory {
 
     /// Returns whether there is an orphan that this destination may adopt.
     pub(crate) fn has_orphans(&self) -> bool {
-        self.all_orphans().any(|slot| self.is_ours(slot))
+        self.has_skipped() || self.all_orphans().any(|slot| self.is_ours(slot))
+    }
+
+    /// Returns whether it knows some orphans only from the index, and so does not list them.
+    pub(crate) fn has_skipped(&self) -> bool {
+        !self.index.rows.is_empty()
+    }
+
+    /// Writes the index, if orphans have piled up. The `changed` ones lose their earlier rows.
+    pub(crate) fn write_index(&self, changed: &[InstanceId]) -> io::Result<()> {
+        let Some(path) = self.index_path() else { return Ok(()) };
+
+        let is_settled = |slot: &&Entry| {
+            self.may_reclaim(slot)
+                && self.is_ours(slot)
+                && !slot.has_arena()
+                && !slot.notes().has_open_rings
+                && !slot.notes().is_erased
+                && slot.segment_bytes() > 0
+                && foreign::other_user(&slot.spool_dir()).is_none()
+        };
+        let mut rows = self.index.rows.clone();
+        rows.retain(|row| !changed.contains(&row.instance));
+        for slot in self.at_home().filter(is_settled) {
+            rows.push(Row::of(slot, self.overhead_bytes(slot)));
+        }
+
+        // Many running workers can fill the directory too.
+        if rows.len() <= index::UNINDEXED_MAX && !self.has_skipped() {
+            return Ok(());
+        }
+        Index::write(&path, rows)
+    }
+
+    /// Removes the index, whose slots are about to change.
+    pub(crate) fn remove_index(&self) -> io::Result<()> {
+        self.index_path().map_or(Ok(()), fs::remove_file)
+    }
+
+    fn index_path(&self) -> Option<PathBuf> {
+        Index::path(self.searcher.claimant(), &self.listings[0])
     }
 
     /// Returns whether there is an orphan to adopt, or a running process in the same `state.dir`.
@@ -149,7 +201,7 @@ impl Inventory {
     /// destination of the client or of another program.
     pub(crate) fn orphans(&self) -> Vec<&Entry> {
         let mut orphans = Vec::from_iter(self.all_orphans());
-        orphans.retain(|it| self.searcher.concerns(it) && self.searcher.is_of_our_program(it));
+        orphans.retain(|it| self.searcher.claim(it).is_our_concern());
         sort::by_cached_key(&mut orphans, |slot| {
             (self.locations.iter().position(|it| *it == slot.location), slot.instance)
         });
@@ -159,28 +211,46 @@ impl Inventory {
     /// Lists the slots of ended clients whose destination may be a receiver, whether or not it is
     /// ours, and whether or not they are adopted.
     pub(crate) fn left_for_receivers(&self) -> Vec<InstanceId> {
+        let is_concerned = |slot: &Entry| match self.searcher.claim(slot) {
+            Claim::OtherProgram => slot.location.name == self.searcher.name,
+            claim => claim.is_our_concern(),
+        };
         let is_left = |slot: &&Entry| {
             // A relay stores no settings, and its instance has no records of its own.
             slot.slot_notes().settings.is_some()
                 && (slot.slot_notes().is_adopted || slot.may_be_adopted())
-                && self.searcher.concerns(slot)
+                && is_concerned(slot)
                 && slot.destination().is_some_and(Destination::may_take_ends)
         };
         self.slots().filter(is_left).map(|slot| slot.instance).collect()
     }
 
+    /// Returns whether the slot is an orphan whose space this client may free. That includes those
+    /// for another standard output, which possibly no process will ever deliver.
+    fn may_reclaim(&self, slot: &Entry) -> bool {
+        use Claim::{OtherStream, Ours, UnknownDestination};
+
+        slot.location.name == self.searcher.name
+            && slot.is_orphan()
+            && matches!(self.searcher.claim(slot), Ours | UnknownDestination | OtherStream)
+    }
+
     /// Lists the orphans whose space this client may free, and that still have an arena.
     pub(crate) fn reclaimable_with_arena(&self) -> Vec<&Entry> {
-        self.slots().filter(|slot| self.searcher.may_reclaim(slot) && slot.has_arena()).collect()
+        self.slots().filter(|slot| self.may_reclaim(slot) && slot.has_arena()).collect()
     }
 
     /// Lists the orphans whose space this client may free, and whose arena is already recovered and
-    /// removed, oldest first.
-    pub(crate) fn reclaimable_without_arena(&self) -> Vec<&Entry> {
-        let mut orphans = Vec::from_iter(self.at_home());
-        orphans.retain(|slot| self.searcher.may_reclaim(slot) && !slot.has_arena());
-        sort::by_cached_key(&mut orphans, |slot| slot.created());
-        orphans
+    /// removed, oldest first. Each comes with the size of its segments.
+    pub(crate) fn reclaimable_without_arena(&self) -> Vec<(InstanceId, u64)> {
+        let read = self.at_home().filter(|slot| self.may_reclaim(slot) && !slot.has_arena());
+        let read = read.map(|it| (index::created_nanos(it), it.instance, it.segment_bytes()));
+        let skipped = self.index.rows.iter();
+        let skipped = skipped.map(|row| (row.created_nanos, row.instance, row.segment_bytes));
+
+        let mut orphans = Vec::from_iter(read.chain(skipped));
+        sort::by_key(&mut orphans, |(created_nanos, ..)| *created_nanos);
+        orphans.into_iter().map(|(_, instance, bytes)| (instance, bytes)).collect()
     }
 
     /// Returns whether a running process may own or have adopted any of the application's slots.
@@ -190,24 +260,33 @@ impl Inventory {
 
     /// Returns the total size of the segments that count against this destination's quota.
     pub(crate) fn segment_bytes(&self) -> u64 {
-        self.in_quota().map(Entry::segment_bytes).sum()
+        self.in_quota().map(Entry::segment_bytes).sum::<u64>() + self.skipped_bytes()
+    }
+
+    fn skipped_bytes(&self) -> u64 {
+        self.index.rows.iter().map(|row| row.segment_bytes).sum()
     }
 
     /// Returns the part of [`Inventory::segment_bytes`] that belongs to processes that have ended,
     /// whether or not a running process has adopted their slots.
     pub(crate) fn orphan_bytes(&self) -> u64 {
         let ended = self.in_quota().filter(|it| it.is_orphan() || it.slot_notes().is_adopted);
-        ended.map(Entry::segment_bytes).sum()
+        ended.map(Entry::segment_bytes).sum::<u64>() + self.skipped_bytes()
     }
 
     /// Measures the space in bytes that arenas, ledgers and small metadata files occupy in the
     /// spool directories of the orphans that this client may adopt. Segments are not counted.
     pub(crate) fn orphan_overhead_bytes(&self) -> u64 {
         let orphans = self.at_home().filter(|slot| slot.is_orphan() && self.is_ours(slot));
+        let skipped = self.index.rows.iter().map(|row| row.overhead_bytes);
+        orphans.map(|slot| self.overhead_bytes(slot)).chain(skipped).sum()
+    }
+
+    fn overhead_bytes(&self, slot: &Entry) -> u64 {
         let files = [ARENA_FILE, LEDGER_FILE, SLOT_FILE, DESTINATION_FILE];
         // The arenas in `state.dir` have their own share of the volume, outside the quota.
         let files = if self.searcher.has_state_dir { &files[1..] } else { &files };
-        let paths = orphans.flat_map(|slot| files.iter().map(|file| slot.spool_dir().join(file)));
+        let paths = files.iter().map(|file| slot.spool_dir().join(file));
 
         // An arena is a sparse file, so allocated blocks are counted instead of lengths.
         paths.filter_map(|path| path.metadata().ok()).map(|it| it.blocks() * BLOCK_BYTES).sum()

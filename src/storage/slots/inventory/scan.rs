@@ -1,13 +1,17 @@
 //! Reads the directories of slots, each at most once for all decisions of one occasion.
 
 use std::cell::RefCell;
+use std::collections::HashSet;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
+use crate::primitives::ids::InstanceId;
 use crate::storage::slots::files::{
     SLOTS_DIR, SPOOL_DIR_FILE, client_mark, is_empty_but_for_the_lock, is_gone, read_names,
 };
+use crate::storage::slots::inventory::claim::Claimant;
 use crate::storage::slots::inventory::entry::Entry;
+use crate::storage::slots::inventory::index::Index;
 use crate::storage::slots::listing::Listing;
 use crate::storage::slots::location::Location;
 use crate::sys::process;
@@ -18,14 +22,19 @@ use crate::sys::process;
 pub(crate) struct Scan {
     listings: RefCell<Vec<Rc<Listing>>>,
     entries: RefCell<Vec<(Location, Vec<Rc<Entry>>)>>,
+    indexes: RefCell<Vec<(PathBuf, Rc<Index>)>>,
+    /// The instances in those indexes. `None` if there is none.
+    skipped: RefCell<Option<HashSet<InstanceId>>>,
     /// The directory that the slots' owners see as `/`, if they may be in a container.
     pub(super) seen_as_root: Option<PathBuf>,
 }
 
 impl Scan {
+    /// Returns a new scan that skips the same slots, and whose owners see this directory as `/`.
     #[cfg(feature = "cli")]
-    pub(crate) fn below(seen_as_root: &Path) -> Self {
-        Self { seen_as_root: Some(seen_as_root.to_owned()), ..Self::default() }
+    pub(crate) fn again_below(&self, seen_as_root: &Path) -> Self {
+        let seen_as_root = Some(seen_as_root.to_owned());
+        Self { seen_as_root, skipped: self.skipped.clone(), ..Self::default() }
     }
 
     pub(in crate::storage::slots) fn listing(&self, dir: &Path) -> Rc<Listing> {
@@ -38,7 +47,43 @@ impl Scan {
         listing
     }
 
-    /// Returns an entry for each instance that has a directory under the location's spool root.
+    /// From now on, skips the orphans in the index of `client` under the spool root `root`.
+    pub(crate) fn skip_indexed(&self, client: Claimant<'_>, root: &Path) {
+        self.index(client, &Location::new(root, root, client.name));
+    }
+
+    /// Returns the index of `client` at `home`, whose slots this scan skips from now on.
+    pub(super) fn index(&self, client: Claimant<'_>, home: &Location) -> Rc<Index> {
+        let listing = self.listing(&home.folder(&home.spool));
+        let Some(path) = Index::path(client, &listing) else { return Rc::default() };
+
+        let mut indexes = self.indexes.borrow_mut();
+        if let Some((_, known)) = indexes.iter().find(|(other, _)| *other == path) {
+            return known.clone();
+        }
+        let index = Rc::new(Index::read(&path, &listing));
+        indexes.push((path, index.clone()));
+
+        for row in &index.rows {
+            self.skipped.borrow_mut().get_or_insert_default().insert(row.instance);
+        }
+        for (_, entries) in self.entries.borrow_mut().iter_mut() {
+            entries.retain(|slot| !self.skips(slot.instance));
+        }
+        index
+    }
+
+    /// Returns whether an index has made this scan skip some slot.
+    pub(crate) fn has_skipped(&self) -> bool {
+        self.skipped.borrow().is_some()
+    }
+
+    fn skips(&self, instance: InstanceId) -> bool {
+        self.skipped.borrow().as_ref().is_some_and(|skipped| skipped.contains(&instance))
+    }
+
+    /// Returns an entry for each instance that has a directory under the location's spool root, and
+    /// that is not [skipped](Self::skip_indexed).
     pub(crate) fn entries(&self, location: &Location) -> Vec<Rc<Entry>> {
         let mut all = self.entries.borrow_mut();
         if let Some((_, known)) = all.iter().find(|(other, _)| other == location) {
@@ -46,7 +91,8 @@ impl Scan {
         }
 
         let listing = self.listing(&location.folder(&location.spool));
-        let entries = listing.instances().map(|instance| Rc::new(Entry::new(location, instance)));
+        let instances = listing.instances().filter(|instance| !self.skips(*instance));
+        let entries = instances.map(|instance| Rc::new(Entry::new(location, instance)));
         let entries = Vec::from_iter(entries);
         all.push((location.clone(), entries.clone()));
         entries
@@ -67,7 +113,8 @@ impl Scan {
         let mut spools = self.entries(location);
         spools.retain(|slot| !slot.is_empty());
 
-        let alone = rings.instances().filter(|ring| spools.iter().all(|it| it.instance != *ring));
+        let rings = rings.instances().filter(|ring| !self.skips(*ring));
+        let alone = rings.filter(|ring| spools.iter().all(|it| it.instance != *ring));
         let entries = alone.map(|instance| Entry::new(location, instance));
         entries.filter(has_lost_its_spool).map(Rc::new).collect()
     }

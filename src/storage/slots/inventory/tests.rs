@@ -22,6 +22,7 @@ pub(crate) fn assumed(slots: &str) -> Inventory {
         locations: slot_dirs.locations(),
         searcher: slot_dirs.searcher,
         listings: Vec::new(),
+        index: Rc::default(),
         lost_rings: Vec::new(),
     }
 }
@@ -105,7 +106,62 @@ fn only_our_orphans_are_reclaimed_and_the_oldest_first() {
          arena elsewhere, elsewhere discarded",
     );
     assert_eq!(numbers(inventory.reclaimable_with_arena()), [3, 4]);
-    assert_eq!(numbers(inventory.reclaimable_without_arena()), [2, 1]);
+    let without_arena = inventory.reclaimable_without_arena();
+    assert_eq!(Vec::from_iter(without_arena.iter().map(|(instance, _)| instance.0[0])), [2, 1]);
+}
+
+/// Leaves `count` settled orphans of the client with `url`, and writes their index.
+fn pile_up(url: &str, count: usize) -> SlotDirs {
+    let slot_dirs = SlotDirs::of(&Config::from_url(url).unwrap().settings().unwrap());
+    for _ in 0..count {
+        let mut slot = slot_dirs.create().unwrap();
+        std::fs::write(slot.spool_dir().join("1.seg"), "records").unwrap();
+        slot.close_rings();
+    }
+    slot_dirs.scan().write_index(&[]).unwrap();
+    slot_dirs
+}
+
+#[test]
+fn the_index_bounds_a_scan_and_changes_no_sum() {
+    let dir = tempfile::tempdir().unwrap();
+    let url = |server| format!("kafka://{server}/t?name=shop&ring.dir={}", dir.path().display());
+    let slot_dirs = pile_up(&url("here"), 100);
+    let sums = |it: &Inventory| {
+        let reclaimable = std::collections::BTreeSet::from_iter(it.reclaimable_without_arena());
+        (it.segment_bytes(), it.orphan_bytes(), it.orphan_overhead_bytes(), reclaimable)
+    };
+
+    let (brief, whole) = (slot_dirs.scan(), slot_dirs.clone().without_index().scan());
+    assert_eq!((brief.orphans().len(), whole.orphans().len()), (16, 100));
+    assert_eq!(sums(&brief), sums(&whole));
+    assert_eq!(pile_up(&url("there"), 0).scan().orphans().len(), 100, "another destination");
+
+    let newest = whole.reclaimable_without_arena().pop().unwrap().0;
+    std::fs::remove_dir_all(slot_dirs.location().spool_dir(newest)).unwrap();
+    assert_eq!(slot_dirs.scan().segment_bytes(), whole.segment_bytes() / 100 * 99);
+
+    let path = brief.index_path().unwrap();
+    let text = std::fs::read_to_string(&path).unwrap();
+    std::fs::write(&path, &text[..text.len() / 2]).unwrap();
+    assert_eq!(slot_dirs.scan().orphans().len(), 99, "a damaged index");
+}
+
+#[test]
+fn the_index_hides_no_slot_from_its_ancestor() {
+    let dir = tempfile::tempdir().unwrap();
+    let slot_dirs = pile_up(&format!("kafka://a/t?ring.dir={}", dir.path().display()), 100);
+    let newest = slot_dirs.scan().reclaimable_without_arena().pop().unwrap().0;
+    let mut slot = slot_dirs.adopt(&slot_dirs.location(), newest).unwrap();
+    slot.notes.ancestors = vec![process::token()];
+    drop(slot);
+
+    // The first write drops the slot's row, and the second adds it again.
+    slot_dirs.scan().write_index(&[newest]).unwrap();
+    slot_dirs.scan().write_index(&[]).unwrap();
+    let inventory = slot_dirs.scan();
+    assert!(inventory.has_skipped());
+    assert_eq!(Vec::from_iter(inventory.inherited().map(|slot| slot.instance)), [newest]);
 }
 
 #[test]

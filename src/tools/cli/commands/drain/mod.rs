@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use serde::Serialize;
 
-use crate::config::{Adopter, Destination};
+use crate::config::{Adopter, ClientKind, Destination};
 use crate::primitives::clock::Clock;
 use crate::primitives::plural::counted;
 use crate::storage::slots::{Contents, FoundSlot, Owner, SlotDirs, SourcesDir};
@@ -65,6 +65,10 @@ pub(crate) struct Arguments {
     /// Drain only the spools that were written for this destination, as `logdrive spool` shows it.
     #[arg(long, value_name = "DESTINATION")]
     from: Option<String>,
+    /// Drain only the spools that were written with this key, as a warning shows it, and send them
+    /// with this command's credentials, even if those are another key.
+    #[arg(long, value_name = "ID")]
+    key: Option<String>,
     /// Send the records here instead: SCHEME://HOST:PORT,.../TOPIC?option=value, file:///PATH or
     /// stdout://. They then never reach their own destination.
     #[arg(long, value_name = "URL", required_unless_present_any = ["name", "discard"])]
@@ -133,7 +137,10 @@ impl Arguments {
             slot.destination_name().as_ref() == Some(from)
                 || slot.destination.iter().any(|it| it.id() == *from)
         };
-        self.names(slot) && self.from.as_ref().is_none_or(is_from)
+        let has_key = |id: &String| slot.notes.key.is_some_and(|key| key.id() == *id);
+        self.names(slot)
+            && self.from.as_ref().is_none_or(is_from)
+            && self.key.as_ref().is_none_or(has_key)
     }
 
     /// Returns the name whose spools `--to` redirects, of those in `selected`. Returns `None`
@@ -297,7 +304,11 @@ fn jobs<'a>(
             None => plan::to_stored(&group, &arguments.set),
         };
         match config {
-            Ok(config) => jobs.push(Job { config, group }),
+            Ok(mut config) => {
+                let (service, key) = (group[0].service(), arguments.key.as_deref());
+                config.adapt_to(ClientKind::Drain { service, key });
+                jobs.push(Job { config, group });
+            }
             Err(error) => note(attempts, &group, &Attempt::Failed(error.to_string())),
         }
     }
@@ -377,7 +388,12 @@ fn nothing(arguments: &Arguments, of_others: &[FoundSlot]) -> String {
     let mut text = format!("nothing to drain: no orphaned spool{}", place.unwrap_or_default());
     let orphans = of_others.iter().filter(|slot| slot.owner == Owner::Dead);
     if let Some(others) = finder::other_names(orphans) {
-        let flags = if arguments.from.is_some() { "--name and --from" } else { "--name" };
+        let flags = match (&arguments.from, &arguments.key) {
+            (None, None) => "--name",
+            (Some(_), None) => "--name and --from",
+            (None, Some(_)) => "--name and --key",
+            (Some(_), Some(_)) => "--name, --from and --key",
+        };
         text = format!("{text} has this {flags}; {others}");
     }
     if arguments.dir.is_none() {

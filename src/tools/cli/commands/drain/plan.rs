@@ -100,9 +100,8 @@ pub(super) fn to_url(
     let mut config = client_config(url, set, Some(group[0].spool_root()))?;
     config.adapt_to(ClientKind::Temporary);
     config.set("name", &group[0].name)?;
-    config.adapt_to(ClientKind::Drain { service: group[0].service() });
     // Rings whose spool is gone are found only by a client with their ring directory.
-    if let Some(slot) = group.iter().find(|slot| !slot.spool_dir.exists()) {
+    if let Some(slot) = group.iter().find(|slot| has_only_rings(slot)) {
         config.set("ring.dir", &slot.ring_root().to_string_lossy())?;
     }
 
@@ -113,6 +112,12 @@ pub(super) fn to_url(
         is_route_chosen,
     )?;
     Ok(config)
+}
+
+/// Returns false for a slot that is gone altogether, because another process has just finished it.
+fn has_only_rings(slot: &FoundSlot) -> bool {
+    // The order matters: a slot's ring directory is removed first.
+    !slot.spool_dir.exists() && slot.ring_dir.exists()
 }
 
 /// Returns the configuration of a client for `url` that searches the spool directory `root`.
@@ -160,4 +165,21 @@ pub(super) fn is_ambiguous(slot: &FoundSlot, slots: &[FoundSlot]) -> bool {
             && other.destination_name() == name
             && other.destination.as_ref().and_then(Destination::route) != route
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::storage::slots::{self, SlotDirs};
+
+    #[test]
+    fn a_slot_that_another_process_has_finished_does_not_change_the_directories() {
+        let dir = tempfile::tempdir().unwrap();
+        let slot = SlotDirs::new(Some(dir.path()), None, "shop").create().unwrap();
+        let found = slots::find(dir.path()).unwrap().remove(0);
+        slot.remove().unwrap();
+
+        let config = to_url(&[&found], "kafka://here/t", &[], &|_| true, false).unwrap();
+        assert_eq!(config.settings().unwrap().spool.dir.as_deref(), Some(dir.path()));
+    }
 }

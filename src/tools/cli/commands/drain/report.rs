@@ -2,12 +2,13 @@
 
 use std::collections::{BTreeSet, HashMap};
 
-use crate::config::{Adopter, Destination};
+use crate::config::{Adopter, Destination, KeyHash};
 use crate::pipeline::advice;
 use crate::primitives::ids::InstanceId;
 use crate::primitives::plural::counted;
 use crate::primitives::{shell, sort};
 use crate::record::line;
+use crate::storage::slots::claim::{Claim, Claimant, claim};
 use crate::storage::slots::{Contents, FoundSlot, Owner};
 use crate::tools::stdio;
 
@@ -97,9 +98,17 @@ fn why_undrained(slot: &FoundSlot, attempt: Option<&Attempt>, slots: &[FoundSlot
         return format!(": {}", of_other_user(user));
     }
 
+    let claim_of =
+        |adopter| claim(slot.label(), Claimant::in_place_of(slot.label(), Some(adopter)));
     match (attempt, &slot.destination) {
         (Some(Attempt::Failed(why)), _) => return format!(": {why}"),
-        (Some(Attempt::Opened(adopter)), Some(left)) if !adopter.takes(left) => {
+        (Some(Attempt::Opened(adopter)), _) if claim_of(adopter) == Claim::OtherKey => {
+            let id = slot.notes.key.map(KeyHash::id).unwrap_or_default();
+            return format!(
+                " for another key; use their credentials, or add --key {id} to send them with these"
+            );
+        }
+        (Some(Attempt::Opened(adopter)), Some(left)) if !claim_of(adopter).may_deliver() => {
             if adopter.is_downgrade(left) {
                 return format!(
                     " for {left}: use a TLS URL, or --set adoption.insecure_cleartext=true"
