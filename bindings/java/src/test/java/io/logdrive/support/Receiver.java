@@ -156,7 +156,7 @@ public final class Receiver implements AutoCloseable {
     awaitClosers();
     List<String> command = new ArrayList<>(List.of(TOOL, "verify", "--json", dir.resolve("in").toString()));
     command.addAll(List.of(arguments));
-    String json = Program.run(command).output;
+    String json = Program.run(command).output();
     assertTrue(json.matches("(?s).*\"verdict\":\"(complete|lost|unknown)\".*"), json);
     Matcher records = RECORDS.matcher(json);
     assertTrue(records.find(), json);
