@@ -118,15 +118,7 @@ public final class Attributes {
     return this;
   }
 
-  /** For adapters: marks the message as a finished line, if {@link Client#writesLines} holds. */
-  public Attributes markAsLine() {
-    if (admits()) {
-      fields.endString(fields.begin("logdrive.line"), "");
-    }
-    return this;
-  }
-
-  /** Like {@link #markAsLine()}, but the line is exactly the message and then {@code terminator}. */
+  /** For adapters, if {@link Client#writesLines} holds: the line is exactly the message and then {@code terminator}. */
   public Attributes markAsLine(String terminator) {
     if (admits()) {
       fields.endString(fields.begin("logdrive.end"), terminator);
@@ -134,7 +126,7 @@ public final class Attributes {
     return this;
   }
 
-  /** Like {@link #markAsLine()}, but files and streams get these bytes in place of the message. */
+  /** Like {@link #markAsLine}, but files and streams get these bytes in place of the message. */
   public Attributes putLine(byte[] line) {
     if (admits()) {
       int field = fields.begin("logdrive.line");

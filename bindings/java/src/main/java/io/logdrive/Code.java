@@ -32,8 +32,8 @@ public enum Code {
   STARTING("the client's threads or rings are not ready yet; retry the log call"),
   /** The spool is nearly full, and the rest is kept for more severe records ({@code spool.full}). */
   SPOOL_FULL("the spool is full, or nearly full and the record is below WARN: raise spool.bytes_max"),
-  /** Records go to standard error instead of the destination. See {@link Client#failure}. */
-  UNAVAILABLE("the native library could not be loaded: records go to standard error");
+  /** The native library does not load. A client that has opened writes to standard error; see {@link Client#failure}. */
+  UNAVAILABLE("the native library could not be loaded");
 
   private static final Code[] BY_NUMBER = values();
 

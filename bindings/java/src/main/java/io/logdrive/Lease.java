@@ -37,40 +37,27 @@ public final class Lease {
    * {@link Logdrive#fromEnvironment(Map)} and {@link Client#stream}.
    *
    * @param stream null for the topic of the URL
+   * @param runsOn whether the program would run on without the appender. Records then wait in the spool for
+   *     a secret that cannot be read, and go to standard error if the native library does not load.
+   * @param header with the footer, for the files that recovery starts before {@link #beginLines}
    * @param warnings receives the client's warnings while this is its newest lease
-   */
-  public static Lease take(Map<String, String> options, String stream, Consumer<String> warnings) {
-    return take(options, stream, false, new byte[0], new byte[0], warnings);
-  }
-
-  /**
-   * Like {@link #take(Map, String, Consumer)}, and says whether the appender has a formatter. Its
-   * header and footer are for the files that recovery starts before {@link #beginLines}.
-   */
-  public static Lease take(
-      Map<String, String> options, String stream, boolean hasFormatter, byte[] header, byte[] footer, Consumer<String> warnings) {
-    return take(options, stream, false, hasFormatter, header, footer, warnings);
-  }
-
-  /**
-   * Like {@link #take(Map, String, boolean, byte[], byte[], Consumer)}. With {@code awaitsSecrets}, a
-   * certificate or secret that cannot be read is no error: records wait in the spool until it appears.
    */
   public static Lease take(
       Map<String, String> options,
       String stream,
-      boolean awaitsSecrets,
+      boolean runsOn,
       boolean hasFormatter,
       byte[] header,
       byte[] footer,
       Consumer<String> warnings) {
     if (NativeLibrary.failure() != null) {
-      return new Lease(0, new Holders(Logdrive.fromEnvironment(options)), stream, warnings);
+      Client client = runsOn ? Logdrive.withoutLibrary(options) : Logdrive.fromEnvironment(options);
+      return new Lease(0, new Holders(client), stream, warnings);
     }
 
     byte[] name = stream == null ? null : stream.getBytes(StandardCharsets.UTF_8);
     long handle =
-        Logdrive.handleOf(options, (words, error) -> Native.lease(words, name, awaitsSecrets, hasFormatter, header, footer, error));
+        Logdrive.handleOf(options, (words, error) -> Native.lease(words, name, runsOn, hasFormatter, header, footer, error));
     try {
       return new Lease(handle, holdersOf(Native.leasedClient(handle)), stream, warnings);
     } catch (RuntimeException closedMeanwhile) {

@@ -1,5 +1,6 @@
 package io.logdrive;
 
+import io.logdrive.internal.Destinations;
 import io.logdrive.internal.EntryPoint;
 import java.nio.charset.StandardCharsets;
 import java.time.ZoneId;
@@ -19,10 +20,11 @@ public final class Logdrive {
    * Opens a client. Options in the URL override {@code LOGDRIVE_*} environment variables. The URL
    * {@code memory://} captures records for tests.
    *
-   * <p>Does not connect, so it succeeds during an outage. Without the native library, it prints a
+   * <p>Does not connect, so it succeeds during an outage. On macOS and Windows, it prints a
    * warning and returns a client that writes to standard error.
    *
-   * @throws LogdriveException if the configuration is invalid or a directory is unusable
+   * @throws LogdriveException if the configuration is invalid or a directory is unusable. On Linux, also
+   *     with {@code UNAVAILABLE} if a file or a server needs the native library, and that does not load.
    */
   public static Client open(String url) {
     return open(url, Collections.<String, String>emptyMap());
@@ -46,12 +48,22 @@ public final class Logdrive {
 
   /** Like {@link #fromEnvironment()}, with options that override the environment. */
   public static Client fromEnvironment(Map<String, String> options) {
-    if (NativeLibrary.failure() != null) {
-      // Invalid options are refused without the library too.
-      encode(options);
-      return new Client(NativeLibrary.isForPlatform() ? NativeLibrary.failure() : null, options);
+    if (NativeLibrary.failure() == null) {
+      return new Client(handleOf(options, Native::open));
     }
-    return new Client(handleOf(options, Native::open));
+
+    // Invalid options are refused without the library too.
+    encode(options);
+    if (NativeLibrary.isForPlatform() && Destinations.needLibrary(null, options)) {
+      throw new LogdriveException(Code.UNAVAILABLE, "cannot load the native library: " + NativeLibrary.failure());
+    }
+    return withoutLibrary(options);
+  }
+
+  /** Returns a client that writes to standard error. */
+  static Client withoutLibrary(Map<String, String> options) {
+    NativeLibrary.warnOfFallback();
+    return new Client(NativeLibrary.isForPlatform() ? NativeLibrary.failure() : null, options);
   }
 
   /** Calls a native method that takes options and returns a handle, and throws its error. */

@@ -206,31 +206,16 @@ public final class Logger {
     return log(Severity.FATAL, text);
   }
 
-  /** For adapters: whether a rule or a rate limit makes {@link #admit} look at its strings. */
-  public boolean needsOrigin() {
-    return client.level < client.needsOriginBelow;
-  }
-
-  /** For adapters: like {@link #needsOrigin()}, for one severity. */
+  /** For adapters: whether a rule or a rate limit makes {@link #admit} look at its strings for this severity. */
   public boolean needsOrigin(Severity severity) {
     return isEnabled(severity) && severity.ordinal() < client.needsOriginBelow;
   }
 
   /**
-   * For adapters: applies the directives and the rate limit to one record. The strings may be null.
+   * For adapters: applies the directives and the rate limit to one record. The strings may be null. They
+   * are encoded in the memory of {@code scratch}, whose attributes stay as they are.
    *
    * @return the logger for that record, or null if it is rejected
-   */
-  public Logger admit(Severity severity, String loggerName, String template) {
-    if (!needsOrigin(severity)) {
-      return isEnabled(severity) ? this : null;
-    }
-    return admit(severity, loggerName, template, attributes());
-  }
-
-  /**
-   * For adapters: like {@link #admit(Severity, String, String)}, but allocates nothing. It encodes the
-   * strings in the memory of {@code scratch}, whose attributes stay as they are.
    */
   public Logger admit(Severity severity, String loggerName, String template, Attributes scratch) {
     if (!needsOrigin(severity)) {
@@ -245,7 +230,7 @@ public final class Logger {
   }
 
   /**
-   * For adapters: like {@link #admit(Severity, String, String, Attributes)}, for an event that the
+   * For adapters: like {@link #admit}, for an event that the
    * application's levels would discard. The flight recorder takes it, or else a temporary level.
    */
   public Logger admitHidden(Severity severity, String loggerName, String template, Attributes scratch) {
@@ -297,16 +282,6 @@ public final class Logger {
       }
     }
     return withFlags(wanted);
-  }
-
-  /**
-   * Returns null, which tells an adapter to have its framework format the message.
-   *
-   * @deprecated adapters defer formatting through a {@link Composition}
-   */
-  @Deprecated
-  public Code logDeferred(Severity severity, String loggerName, String format, Object[] arguments, Attributes attributes) {
-    return null;
   }
 
   /**

@@ -21,12 +21,12 @@ import java.util.Arrays;
 import java.util.Collections;
 import java.util.List;
 import java.util.Locale;
+import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.zip.CRC32;
 import java.util.zip.CheckedInputStream;
 
 /**
- * Finds and loads {@code liblogdrive_jni.so}, once per class loader, and never throws: an
- * application must run without its log library.
+ * Finds and loads {@code liblogdrive_jni.so}, once per class loader, and never throws.
  *
  * <ol>
  *   <li>The file that the property {@code logdrive.library.path} names; then nothing else is tried.
@@ -59,6 +59,8 @@ final class NativeLibrary {
   /** Why there is no library; null where there is one. */
   private static final String FAILURE = load();
 
+  private static final AtomicBoolean HAS_WARNED = new AtomicBoolean();
+
   private NativeLibrary() {}
 
   /** Why the library could not be loaded; null where it was. */
@@ -82,14 +84,17 @@ final class NativeLibrary {
         Thread.currentThread().interrupt();
       }
     }
+    return failure;
+  }
 
-    if (failure != null) {
+  /** Says once why records go to standard error. */
+  static void warnOfFallback() {
+    if (!HAS_WARNED.getAndSet(true)) {
       System.err.println(
           isForPlatform()
-              ? "logdrive: cannot load the native library; writing records to standard error: " + failure
+              ? "logdrive: cannot load the native library; writing records to standard error: " + FAILURE
               : "logdrive: no native library for " + system() + "; writing records to standard error");
     }
-    return failure;
   }
 
   /**

@@ -3,7 +3,6 @@ package io.logdrive;
 import java.io.ByteArrayOutputStream;
 import java.nio.charset.StandardCharsets;
 import java.util.Collection;
-import java.util.Collections;
 import java.util.Map;
 import java.util.concurrent.ConcurrentHashMap;
 
@@ -41,12 +40,10 @@ public final class Redaction {
     return isListed;
   }
 
-  /** Masks the value of a listed field wherever a text in UTF-8 repeats it. That needs the native library. */
-  public byte[] without(String value, byte[] text) {
-    return withoutAll(Collections.singleton(value), text);
-  }
-
-  /** Like {@link #without}, for several values, which may contain or overlap each other. */
+  /**
+   * Masks the values of listed fields wherever a text in UTF-8 repeats them. They may contain or overlap each
+   * other. That needs the native library.
+   */
   public byte[] withoutAll(Collection<String> values, byte[] text) {
     if (fallback != null) {
       return text;

@@ -142,7 +142,7 @@ class FormatterBytesTest {
   void aFileThatTheClientStartsBeforeLog4jDoesHasTheHeader() throws Exception {
     var layout = org.apache.logging.log4j.core.layout.PatternLayout.newBuilder().withPattern("%m%n").withHeader("<header>").build();
     var drive = io.logdrive.log4j2.LogdriveAppender.newBuilder().setName("drive").setUrl(url()).setLayout(layout).build();
-    Lease early = Lease.take(Map.of("url", url()), null, warning -> {});
+    Lease early = Lease.take(Map.of("url", url()), null, false, false, new byte[0], new byte[0], warning -> {});
     early.client().logger().log(Severity.INFO, "early");
     early.flush();
     early.release(false);

@@ -30,7 +30,7 @@ import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 
-/** How the library is found, and that an application lives on where it is not. */
+/** How the library is found, and what happens where it is not. */
 class LoaderTest {
   private Receiver receiver;
   private Path dir;
@@ -93,7 +93,26 @@ class LoaderTest {
   }
 
   private String losses(String option) throws IOException {
-    return Program.output(Program.java(List.of(option), "losses", receiver.url()));
+    return Program.output(Program.java(List.of(option), "losses", "stderr://"));
+  }
+
+  @Test
+  void withoutTheLibraryAFurtherDestinationIsRefused() throws Exception {
+    String url = "stdout://?destination.copy=file://" + dir.resolve("app.log");
+
+    assertRefused(Program.run(Program.java(List.of("-Dlogdrive.library.path=/absent"), "say", url)), "/absent");
+  }
+
+  /** Logback runs on after an error, whereas Spring Boot and Dropwizard stop. */
+  @Test
+  void withoutTheLibraryAnAppenderReportsAnErrorAndPrints() throws Exception {
+    List<String> absent = List.of("-Dlogdrive.library.path=/absent");
+
+    String forServer = Program.output(Program.java(absent, "logback", receiver.url()));
+    assertTrue(forServer.contains("has error true") && forServer.contains("Z ERROR by Logback"), forServer);
+
+    String forConsole = Program.output(Program.java(absent, "logback", "stdout://"));
+    assertTrue(forConsole.contains("has error false"), forConsole);
   }
 
   /** macOS and Windows, as far as Linux can play them. */
@@ -115,9 +134,9 @@ class LoaderTest {
   @Test
   void aPathIsTakenAsItIsAndNothingElseIsTried() throws Exception {
     assertLogs(say("-Dlogdrive.library.path=" + library()));
-    assertFallsBack(say("-Dlogdrive.library.path=" + dir.resolve("absent.so")), "absent.so");
+    assertRefused(say("-Dlogdrive.library.path=" + dir.resolve("absent.so")), "absent.so");
     Path text = Files.writeString(dir.resolve("text.so"), "no library");
-    assertFallsBack(say("-Dlogdrive.library.path=" + text), "text.so");
+    assertRefused(say("-Dlogdrive.library.path=" + text), "text.so");
   }
 
   @Test
@@ -125,7 +144,7 @@ class LoaderTest {
     String bytes = new String(Files.readAllBytes(library()), StandardCharsets.ISO_8859_1);
     Path other = dir.resolve("other.so");
     Files.write(other, bytes.replace(NativeLibrary.version(), "9.9.9").getBytes(StandardCharsets.ISO_8859_1));
-    assertFallsBack(say("-Dlogdrive.library.path=" + other), "the library has version 9.9.9");
+    assertRefused(say("-Dlogdrive.library.path=" + other), "the library has version 9.9.9");
   }
 
   @Test
@@ -136,7 +155,7 @@ class LoaderTest {
     Files.write(newer, bytes.replace("GLIBC_2.17", "GLIBC_9.17").getBytes(StandardCharsets.ISO_8859_1));
     // The boot class path is searched first, so this copy stands in for the jar's.
     Program.Outcome outcome = say("-Xbootclasspath/a:" + dir);
-    assertFallsBack(outcome, "GLIBC_9.17");
+    assertRefused(outcome, "GLIBC_9.17");
     assertFalse(outcome.output().contains("no directory"), outcome.output());
   }
 
@@ -152,7 +171,7 @@ class LoaderTest {
     mount(noexec);
     try {
       Program.Outcome outcome = say("-Dlogdrive.library.dir=" + noexec);
-      assertFallsBack(outcome, "is mounted noexec");
+      assertRefused(outcome, "is mounted noexec");
       assertEquals(1, outcome.output().split("cannot load the native library", -1).length - 1, outcome.output());
       // Only the usual temporary directory is such: another one is found.
       assertLogs(say("-Djava.io.tmpdir=" + noexec));
@@ -194,18 +213,18 @@ class LoaderTest {
 
   @Test
   void aDirectoryThatCannotBeWrittenIsReported() throws Exception {
-    assertFallsBack(say("-Dlogdrive.library.dir=/proc/nowhere"), "/proc/nowhere");
+    assertRefused(say("-Dlogdrive.library.dir=/proc/nowhere"), "/proc/nowhere");
     Path file = Files.writeString(dir.resolve("file"), "");
-    assertFallsBack(say("-Dlogdrive.library.dir=" + file), "file");
+    assertRefused(say("-Dlogdrive.library.dir=" + file), "file");
     assertLogs(say("-Djava.io.tmpdir=/proc/nowhere"));
   }
 
   @Test
   @Tag("virtual-threads") // as new a JVM
-  void aJvmThatForbidsNativeCodeRunsOn() throws Exception {
+  void aJvmThatForbidsNativeCodeIsNamed() throws Exception {
     assumeTrue(Runtime.version().feature() >= 24, "the option is of JDK 24");
     Program.Outcome outcome = say("--enable-native-access=java.base", "--illegal-native-access=deny");
-    assertFallsBack(outcome, "IllegalCallerException");
+    assertRefused(outcome, "IllegalCallerException");
   }
 
   /**
@@ -323,6 +342,13 @@ class LoaderTest {
     assertEquals(0, outcome.status(), outcome.output());
     assertTrue(outcome.output().contains("code OK\n"), outcome.output());
     assertTrue(outcome.output().contains("failure none"), outcome.output());
+  }
+
+  private static void assertRefused(Program.Outcome outcome, String reason) {
+    String output = outcome.output();
+    assertEquals(1, outcome.status(), output);
+    assertTrue(output.contains("LogdriveException: cannot load the native library: ") && output.contains(reason), output);
+    assertFalse(output.contains("writing records to standard error"), output);
   }
 
   private static void assertFallsBack(Program.Outcome outcome, String reason) {

@@ -1,7 +1,6 @@
 package io.logdrive;
 
 import static org.junit.jupiter.api.Assertions.assertArrayEquals;
-import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import java.util.Arrays;
@@ -97,16 +96,5 @@ class RawValuesTest {
       reused.buffer.append(random.nextInt(50) == 0 ? HUGE : pick(TEXTS));
     }
     assertTrue(repeats > CALLS, "only " + repeats + " strings were repeated");
-  }
-
-  @Test
-  void theLatestStringIsCopiedIfItFits() {
-    reused.add("first");
-    reused.add("ab");
-
-    byte[] room = new byte[2];
-    assertEquals(2, reused.copyLatest(room));
-    assertArrayEquals(new byte[] {'a', 'b'}, room);
-    assertEquals(-1, reused.copyLatest(new byte[1]));
   }
 }

@@ -176,7 +176,7 @@ class SiteNamesTest {
     Client client = Logdrive.open(LIMITED);
     Logger log = client.logger();
     repeat(() -> log.with("logger", "a").with("template", SECRET).info("text"));
-    repeat(() -> log.atSite("b", SECRET).admit(Severity.INFO, "b", SECRET));
+    repeat(() -> log.atSite("b", SECRET).admit(Severity.INFO, "b", SECRET, log.attributes()));
     assertEquals(Set.of("a: (any message)", "b: (any message)"), limitedSites(client));
   }
 }

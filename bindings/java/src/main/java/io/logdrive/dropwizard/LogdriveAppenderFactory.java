@@ -131,7 +131,7 @@ public final class LogdriveAppenderFactory<E extends DeferredProcessingAware> ex
   /**
    * Returns the started appender.
    *
-   * @throws IllegalArgumentException if a setting is invalid, so that Dropwizard's command fails
+   * @throws IllegalArgumentException if a setting is invalid or the native library does not load, so that Dropwizard's command fails
    */
   @Override
   public Appender<E> build(
@@ -162,8 +162,10 @@ public final class LogdriveAppenderFactory<E extends DeferredProcessingAware> ex
     }
 
     appender.start();
-    if (!appender.isStarted()) {
-      throw new IllegalArgumentException(lastStatusOf(appender));
+    String error = lastErrorOf(appender);
+    if (error != null) {
+      appender.stop();
+      throw new IllegalArgumentException(error);
     }
     return appender;
   }
@@ -183,11 +185,11 @@ public final class LogdriveAppenderFactory<E extends DeferredProcessingAware> ex
     return (LogdriveAppenderBase<E>) appender;
   }
 
-  /** An appender says only in a status why it has not started, and Dropwizard would run on without it. */
-  private static String lastStatusOf(LogdriveAppenderBase<?> appender) {
+  /** An appender says only in a status why it cannot deliver, and Dropwizard would run on. Returns null if it can. */
+  private static String lastErrorOf(LogdriveAppenderBase<?> appender) {
     String message = null;
     for (Status status : appender.getStatusManager().getCopyOfStatusList()) {
-      if (status.getOrigin() == appender) {
+      if (status.getOrigin() == appender && status.getLevel() == Status.ERROR) {
         message = status.getMessage();
       }
     }

@@ -159,14 +159,14 @@ public final class AppenderCore {
 
   /**
    * Like {@link #open(String, Map, String, Consumer)}, for an appender whose program would run on without it.
-   * Records therefore wait for a secret that cannot be read. The margins are null if there is no formatter.
+   * See {@link Lease#take}. The margins are null if there is no formatter.
    */
   public static AppenderCore open(String url, Map<String, String> options, String stream, Margins margins, Consumer<String> warnings) {
     return open(url, options, stream, true, margins, warnings);
   }
 
   private static AppenderCore open(
-      String url, Map<String, String> options, String stream, boolean awaitsSecrets, Margins margins, Consumer<String> warnings) {
+      String url, Map<String, String> options, String stream, boolean runsOn, Margins margins, Consumer<String> warnings) {
     Map<String, String> all = new LinkedHashMap<>();
     // First, because the other options override those in the URL.
     if (url != null) {
@@ -176,7 +176,7 @@ public final class AppenderCore {
 
     Margins known = margins == null ? Margins.UNKNOWN : margins;
     String topic = stream == null || stream.isEmpty() ? null : stream;
-    Lease lease = Lease.take(all, topic, awaitsSecrets, margins != null, known.header(warnings), known.footer(warnings), warnings);
+    Lease lease = Lease.take(all, topic, runsOn, margins != null, known.header(warnings), known.footer(warnings), warnings);
 
     AppenderCore core = new AppenderCore(url == null ? Environment.variable("LOGDRIVE_URL") : url, all, lease);
     RUNNING.add(core);

@@ -344,6 +344,6 @@ public final class LogdriveAppender extends AbstractAppender {
   }
 
   private void reportFailure(String reason) {
-    LOGGER.warn("appender '{}' writes to standard error: {}", getName(), reason);
+    LOGGER.error("appender '{}' writes to standard error: {}", getName(), reason);
   }
 }

@@ -9,6 +9,7 @@ import ch.qos.logback.core.encoder.LayoutWrappingEncoder;
 import ch.qos.logback.core.status.Status;
 import io.logdrive.Code;
 import io.logdrive.internal.AppenderCore;
+import io.logdrive.internal.Destinations;
 import io.logdrive.internal.FrameworkLevels;
 import io.logdrive.internal.Margins;
 import io.logdrive.internal.Texts;
@@ -41,7 +42,8 @@ public abstract class LogdriveAppenderBase<E> extends UnsynchronizedAppenderBase
   private final Map<String, String> options = new HashMap<>();
   private String url;
   private String stream;
-  private boolean failFast;
+  /** Null unless it is set. */
+  private Boolean failFast;
   private volatile AppenderCore core;
 
   /** The last status before Logback began to configure this appender. */
@@ -87,7 +89,10 @@ public abstract class LogdriveAppenderBase<E> extends UnsynchronizedAppenderBase
     this.stream = stream;
   }
 
-  /** Reports a missing native library as an error status, which stops Spring Boot's startup. */
+  /**
+   * Sets whether a native library that does not load is an error status, which stops the start of Spring Boot. By
+   * default it is, unless the only destination is the console.
+   */
   public void setFailFast(boolean failFast) {
     this.failFast = failFast;
   }
@@ -154,7 +159,7 @@ public abstract class LogdriveAppenderBase<E> extends UnsynchronizedAppenderBase
     Optional<String> failure = core.client().failure();
     if (failure.isPresent()) {
       String text = "appender '" + getName() + "' writes to standard error: " + failure.get();
-      if (failFast) {
+      if (failFast == null ? Destinations.needLibrary(url, options) : failFast) {
         addError(text);
       } else {
         addWarn(text);

@@ -51,7 +51,7 @@ final class Attachment {
    *
    * @return false if the application's own appender takes its place
    * @throws InvalidSettingsException if the client does not open, or the followed appender does not exist
-   * @throws UnavailableException without a supported framework or the native library, or with an unknown property
+   * @throws UnavailableException without a supported framework, or if the client would only write to standard error
    */
   static synchronized boolean attach(Settings settings) {
     if (isAttached() && settings.hasOptionsOf(attached)) {
@@ -88,17 +88,12 @@ final class Attachment {
 
   /** The frameworks' appenders do not throw, so their client is opened here first, and then shared. */
   private static AppenderCore open(Settings settings) {
+    settings.refuseHarmfulPlaceholders();
+
     try {
       return AppenderCore.open(settings.urlForAppender(), settings.options(), null, Attachment::warn);
     } catch (LogdriveException refused) {
-      String unknown = settings.unknownProperty(refused.getMessage());
-      if (unknown == null || settings.isForced || settings.hasFollowProperty) {
-        throw new InvalidSettingsException(refused.getMessage());
-      }
-
-      // The prefix may belong to a module of the application, and so may the URL.
-      String advice = "Correct it, or set " + Settings.ENABLED + "=false if the logdrive.* properties are the application's own.";
-      throw new UnavailableException("no appender is added, because of the property " + unknown + " (" + refused.getMessage() + "). " + advice);
+      throw new InvalidSettingsException(refused.getMessage());
     }
   }
 

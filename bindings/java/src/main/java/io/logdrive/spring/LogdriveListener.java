@@ -99,6 +99,11 @@ public final class LogdriveListener implements ApplicationListener<SpringApplica
     Settings settings = Settings.of(context.getEnvironment());
     boolean isTurnedOff = Settings.isTurnedOff(context.getEnvironment());
 
+    // An appender of the application may take its URL from any property.
+    if (settings == null && !isTurnedOff && Attachment.ownAppenders().isEmpty()) {
+      Settings.refuseMisspeltUrl(context.getEnvironment());
+    }
+
     if (isTurnedOff && Attachment.isWantedInHierarchy(context)) {
       Attachment.warn(
           Settings.ENABLED + "=false is ignored in this Spring context, because its parent or a sibling delivers, and they share "

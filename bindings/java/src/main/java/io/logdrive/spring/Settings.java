@@ -9,7 +9,6 @@ import java.util.Locale;
 import java.util.Map;
 import java.util.Objects;
 import java.util.TreeMap;
-import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 import org.springframework.boot.context.properties.source.ConfigurationProperty;
 import org.springframework.boot.context.properties.source.ConfigurationPropertyName;
@@ -46,7 +45,8 @@ final class Settings {
   /** The start of a header's reference to a secret, which is also the syntax of a placeholder with a default. */
   private static final Pattern SECRET_REFERENCE = Pattern.compile("\\\\?\\$\\{(?=env:|file:)");
   private static final Pattern PLACEHOLDER = Pattern.compile("\\$\\{(?!env:|file:)");
-  private static final Pattern UNKNOWN_OPTION = Pattern.compile("unknown option `([^`]+?)(\\.\\.\\.)?`");
+  /** {@code url} with one letter changed, added or missing, or with two swapped. */
+  private static final Pattern MISSPELT_URL = Pattern.compile("(?!url$)(.?rl|u.?l|ur.?|.url|u.rl|ur.l|url.|ulr|rul)");
 
   /** From a property or from {@code LOGDRIVE_URL}. */
   final String url;
@@ -99,6 +99,15 @@ final class Settings {
     return settings.url.isEmpty() ? null : settings;
   }
 
+  /** Throws if a property seems meant as the URL. The core finds other typos, but without a URL it is not asked. */
+  static void refuseMisspeltUrl(ConfigurableEnvironment environment) {
+    for (String option : properties(environment).keySet()) {
+      if (MISSPELT_URL.matcher(option).matches()) {
+        throw new InvalidSettingsException(propertyOf(option), "it is unknown; did you mean " + propertyOf(URL) + "?");
+      }
+    }
+  }
+
   /** Returns the properties, other than the URL, whose values an appender of the application has neither as options nor as variables. */
   static List<String> ignoredBy(AppenderCore appender, ConfigurableEnvironment environment) {
     Settings settings = new Settings(environment, properties(environment), false);
@@ -124,22 +133,13 @@ final class Settings {
     return new ArrayList<>(values.keySet());
   }
 
-  /** Returns the property that this error of the core calls unknown. Returns null for any other error, such as one in the URL. */
-  String unknownProperty(String error) {
-    Matcher unknown = UNKNOWN_OPTION.matcher(error);
-    if (!unknown.find()) {
-      return null;
-    }
-
-    String name = unknown.group(1);
-    boolean isShortened = unknown.group(2) != null;
-    for (String option : options.keySet()) {
-      boolean isOfDestination = option.startsWith("destination.") && option.endsWith("." + name);
-      if (option.equals(name) || isOfDestination || isShortened && option.startsWith(name)) {
-        return propertyOf(option);
+  /** Throws for a placeholder whose plain text would mask nothing, or keep the backlog in the wrong place. */
+  void refuseHarmfulPlaceholders() {
+    for (String property : unresolved()) {
+      if (property.endsWith(".redact") || property.endsWith(".dir")) {
+        throw new InvalidSettingsException(property, "a placeholder has no value; define it, or give it a default");
       }
     }
-    return null;
   }
 
   private static String propertyOf(String option) {

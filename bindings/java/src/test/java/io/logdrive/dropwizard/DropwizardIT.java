@@ -281,6 +281,13 @@ class DropwizardIT {
   }
 
   @Test
+  void aMissingLibraryStopsTheCommand() throws Exception {
+    run(1, "check", logging("threshold: INFO"), "-Dlogdrive.library.path=/absent");
+
+    assertTrue(read("stderr").contains("appender 'logdrive' writes to standard error"), this::output);
+  }
+
+  @Test
   void checkFindsASettingOfTheQueueInTheRequestLog() throws Exception {
     run(1, "check", "server:\n  requestLog: {appenders: [" + appender("queueSize: 1024") + "]}\n" + CONNECTOR);
 

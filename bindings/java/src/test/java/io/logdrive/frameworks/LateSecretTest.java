@@ -5,7 +5,6 @@ import static org.junit.jupiter.api.Assertions.assertThrows;
 import ch.qos.logback.classic.LoggerContext;
 import ch.qos.logback.classic.util.LogbackMDCAdapter;
 import com.sun.net.httpserver.HttpServer;
-import io.logdrive.Lease;
 import io.logdrive.Logdrive;
 import io.logdrive.LogdriveException;
 import io.logdrive.jul.LogdriveHandler;
@@ -105,7 +104,6 @@ class LateSecretTest {
   @Test
   void anOpenByTheProgramThrows() {
     assertThrows(LogdriveException.class, () -> Logdrive.open(url));
-    assertThrows(LogdriveException.class, () -> Lease.take(Map.of("url", url), null, warning -> {}));
     assertThrows(LogdriveException.class, () -> new LogdriveHandler(url, Map.of(), null));
   }
 }

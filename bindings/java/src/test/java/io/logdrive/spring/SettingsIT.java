@@ -1,8 +1,10 @@
 package io.logdrive.spring;
 
+import static org.junit.jupiter.api.Assertions.assertDoesNotThrow;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertNull;
+import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import com.fasterxml.jackson.databind.JsonNode;
@@ -30,6 +32,11 @@ class SettingsIT {
   /** Each list is a property source, and the first has precedence. */
   @SafeVarargs
   private static Settings settings(List<String>... sources) {
+    return Settings.of(environment(sources));
+  }
+
+  @SafeVarargs
+  private static StandardEnvironment environment(List<String>... sources) {
     StandardEnvironment environment = new StandardEnvironment();
     environment.getPropertySources().remove(StandardEnvironment.SYSTEM_PROPERTIES_PROPERTY_SOURCE_NAME);
     for (int at = 0; at < sources.length; at++) {
@@ -40,7 +47,7 @@ class SettingsIT {
       }
       environment.getPropertySources().addLast(new MapPropertySource("source " + at, properties));
     }
-    return Settings.of(environment);
+    return environment;
   }
 
   private static Map<String, String> options(String... properties) {
@@ -89,12 +96,13 @@ class SettingsIT {
   }
 
   @Test
-  void anUnknownOptionInTheUrlIsNoUnknownProperty() {
-    Settings settings = settings(List.of(URL + "?levl=info", "logdrive.auditTopic=a", "logdrive.destination.k.lingr=1s"));
+  void aMisspeltUrlIsRefused() {
+    for (String name : List.of("uri", "ulr", "urls", "ul")) {
+      StandardEnvironment environment = environment(List.of("logdrive." + name + "=memory://"));
+      assertThrows(InvalidSettingsException.class, () -> Settings.refuseMisspeltUrl(environment), name);
+    }
 
-    assertEquals("logdrive.audit-topic", settings.unknownProperty("unknown option `audit_topic`"));
-    assertEquals("logdrive.destination.k.lingr", settings.unknownProperty("destination.k: unknown option `lingr`"));
-    assertNull(settings.unknownProperty("unknown option `levl`"));
+    assertDoesNotThrow(() -> Settings.refuseMisspeltUrl(environment(List.of("logdrive.url=", "logdrive.audit-url=memory://"))));
   }
 
   @Test

@@ -405,10 +405,18 @@ class SpringBootIT {
 
   @Test
   void anExcludedJsonMemberAndAnUnresolvedPlaceholderAreNamed() throws Exception {
-    runJob(0, "--logging.structured.json.exclude[0]=card", "--logdrive.redact=${SECRET_FIELDS}");
+    runJob(0, "--logging.structured.json.exclude[0]=card", "--logdrive.attributes.stage=${STAGE}");
 
     assertTrue(read("stderr").contains("whose format has logging.structured.json.exclude."), this::output);
-    assertTrue(read("stderr").contains("placeholder is used as plain text in logdrive.redact;"), this::output);
+    assertTrue(read("stderr").contains("placeholder is used as plain text in logdrive.attributes;"), this::output);
+  }
+
+  @Test
+  void anUnresolvedPlaceholderInRedactStopsTheStart() throws Exception {
+    runJob(1, "--logdrive.redact=${SECRET_FIELDS}");
+
+    assertTrue(output().contains("logdrive.redact cannot be used: a placeholder has no value"), this::output);
+    assertNothingWasSent();
   }
 
   @Test
@@ -464,13 +472,31 @@ class SpringBootIT {
   }
 
   @Test
-  void anUnknownPropertyStopsTheStartOnlyIfTheAppenderWasAskedFor() throws Exception {
-    runJob(0, "--logdrive.enabled=true", "--logging.level.root=error");
-    assertTrue(output().contains("no appender is added, because of the property logdrive.enabled"), this::output);
+  void aMisspeltPropertyStopsTheStart() throws Exception {
+    runJob(1, "--logdrive.spool.byte-max=1GiB");
 
-    runJob(1, "--logdrive.enabled=true", "--logging.logdrive.enabled=true");
-    assertTrue(output().contains("unknown option `enabled`"), this::output);
+    assertTrue(output().contains("APPLICATION FAILED TO START") && output().contains("unknown option `spool.byte_max`"), this::output);
     assertNothingWasSent();
+  }
+
+  @Test
+  void aMisspeltUrlStopsTheStart() throws Exception {
+    start("job.Job", "--logdrive.uri=" + receiver.url());
+    awaitExit(1);
+
+    assertTrue(output().contains("logdrive.uri cannot be used"), this::output);
+  }
+
+  @Test
+  void otherSpellingsAndTheVariablesOfAKubernetesServiceDoNotStopTheStart() throws Exception {
+    variables.put("LOGDRIVE_SERVICE_HOST", "127.0.0.1");
+    variables.put("LOGDRIVE_PORT", "tcp://127.0.0.1:9092");
+    variables.put("LOGDRIVE_PORT_9092_TCP_PROTO", "tcp");
+    variables.put("LOGDRIVE_UNRELATED", "1");
+
+    runJob(0, "--logdrive.spool.bytesMax=32MiB", "--logdrive.record.bytes_max=64KiB");
+
+    assertEquals(List.of("step: first"), steps());
   }
 
   @Test
@@ -575,9 +601,15 @@ class SpringBootIT {
   }
 
   @Test
-  void aMissingLibraryIsReportedOnceAndRepeatsNoLine() throws Exception {
-    start("job.Job", "-Dlogdrive.library.path=/absent", "--logdrive.url=" + receiver.url());
-    awaitExit(0);
+  void aMissingLibraryStopsTheStart() throws Exception {
+    runJob(1, "-Dlogdrive.library.path=/absent");
+
+    assertTrue(output().contains("APPLICATION FAILED TO START") && output().contains("cannot load the native library"), this::output);
+  }
+
+  @Test
+  void aPlatformWithoutALibraryIsReportedOnceAndRepeatsNoLine() throws Exception {
+    runJob(0, "-Dos.name=Mac OS X");
 
     assertEquals(1, console().stream().filter(it -> it.startsWith("logdrive delivers nothing: ")).count(), this::output);
     assertFalse(read("stderr").contains("step: first"), this::output);

@@ -2,6 +2,7 @@ package io.logdrive.support;
 
 import ch.qos.logback.classic.LoggerContext;
 import ch.qos.logback.classic.util.LogbackMDCAdapter;
+import ch.qos.logback.core.status.StatusUtil;
 import io.logdrive.Client;
 import io.logdrive.Code;
 import io.logdrive.Logdrive;
@@ -32,6 +33,7 @@ public final class Workload {
     switch (arguments[0]) {
       case "say" -> say(url);
       case "console" -> console(url);
+      case "logback" -> logback(url);
       case "losses" -> losses(url);
       case "hook" -> hook(url);
       case "halt" -> halt(url);
@@ -63,6 +65,10 @@ public final class Workload {
   private static void console(String url) {
     say(url);
     Logdrive.open(url).logger().log(Severity.WARN, "slow", "path", "/cart", "ms", 731);
+    logback(url);
+  }
+
+  private static void logback(String url) {
     LoggerContext context = new LoggerContext();
     context.setMDCAdapter(new LogbackMDCAdapter());
     LogdriveAppender appender = new LogdriveAppender();
@@ -70,6 +76,7 @@ public final class Workload {
     appender.setUrl(url);
     appender.start();
     System.out.println("appender started " + appender.isStarted());
+    System.out.println("has error " + !new StatusUtil(context).isErrorFree(0));
     ch.qos.logback.classic.Logger logger = context.getLogger("shop.Cart");
     logger.addAppender(appender);
     logger.error("by Logback", new IllegalStateException("on purpose"));
