@@ -59,6 +59,8 @@ pub(crate) enum Notice {
         offset: u64,
         loss: FileLoss,
     },
+    /// The file is read as UTF-8, although it looks like UTF-16.
+    UnmarkedUtf16,
     Replaced,
     Compressed,
     /// The file was skipped. It is named like a rotated copy of the log at this path, but that log
@@ -125,6 +127,10 @@ impl fmt::Display for Notice {
                     _ => write!(f, "lost at least {bytes} bytes"),
                 }
             }
+            Self::UnmarkedUtf16 => f.write_str(
+                "looks like UTF-16 without a byte order mark, but is read as UTF-8; set --encoding \
+                 to utf-16le or utf-16be",
+            ),
             Self::Replaced => f.write_str(
                 "replaced by a file that starts with the same content; resuming at the checkpoint",
             ),

@@ -19,9 +19,11 @@ use crate::tools::sidecar::files::contents::{data_length, read_range};
 use crate::tools::sidecar::files::control::Finish;
 use crate::tools::sidecar::files::fingerprint::{Head, Mark};
 use crate::tools::sidecar::files::handles::Handles;
-use crate::tools::sidecar::files::notice::Notice;
+use crate::tools::sidecar::files::notice::{FileLoss, Notice};
 use crate::tools::sidecar::files::parse::emitter::Sink;
-use crate::tools::sidecar::files::parse::{Boundary, Input, Parser, Progress, pod};
+use crate::tools::sidecar::files::parse::{
+    Boundary, Format, Input, Parser, Progress, encoding, pod,
+};
 use crate::tools::sidecar::files::table::{Generation, Table};
 use crate::tools::sidecar::files::{Now, symlinks};
 use crate::tools::sidecar::kubernetes::PodMetadata;
@@ -113,8 +115,8 @@ pub(crate) struct Reader {
     /// The read buffers. The first is for the file being read. The second is for the rest of the
     /// file before the last rotation, if a record spans both.
     windows: [Window; 2],
-    /// The offset of a new hole that the last read has skipped.
-    hole: Option<u64>,
+    /// What the last read has found wrong with the file's content.
+    notice: Option<Notice>,
 }
 
 impl Reader {
@@ -126,13 +128,13 @@ impl Reader {
             sessions: BTreeMap::new(),
             archives: BTreeMap::new(),
             windows: Default::default(),
-            hole: None,
+            notice: None,
         }
     }
 
-    /// Returns the offset of a hole that the last read has skipped, if lines may be missing there.
-    pub(crate) fn take_hole(&mut self) -> Option<u64> {
-        self.hole.take()
+    /// Returns what the last read has found wrong with the file's content.
+    pub(crate) fn take_notice(&mut self) -> Option<Notice> {
+        self.notice.take()
     }
 
     /// Returns the checkpoint numbers of the files with an unfinished record whose flush timeout
@@ -298,7 +300,11 @@ impl Reader {
         });
 
         let hole = progress.hole.take().and_then(|hole| hole.checked_sub(start));
-        self.hole = hole.and_then(|index| new_hole(table, known, window, index)).or(self.hole);
+        if let Some(offset) = hole.and_then(|index| new_hole(table, known, window, index)) {
+            self.notice = Some(Notice::Cut { offset, loss: FileLoss::default() });
+        } else if has_records && offset == 0 && is_misread(prefix, &rule.format) {
+            self.notice = Some(Notice::UnmarkedUtf16);
+        }
 
         // An unfinished record is parsed again when the file counts as complete.
         if window.is_end && consumed < bytes.len() && !awaits_next_file {
@@ -443,6 +449,10 @@ impl Reader {
 fn is_of_removed_container(known: &Generation) -> bool {
     let path = &known.saved.path;
     known.is_deleted && known.location.as_ref() == Some(path) && pod::is_container_path(path)
+}
+
+fn is_misread(prefix: &[u8], format: &Format) -> bool {
+    format.encoding.is_none() && encoding::looks_like_utf16(prefix)
 }
 
 /// Returns [`Input::holes_until`] for an input that begins in `first`, and has the unread bytes of

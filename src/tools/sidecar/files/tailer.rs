@@ -20,7 +20,7 @@ use crate::tools::sidecar::files::coverage::Coverage;
 use crate::tools::sidecar::files::fingerprint::Mark;
 use crate::tools::sidecar::files::goals::Goals;
 use crate::tools::sidecar::files::listing::{ListedFile, Listing};
-use crate::tools::sidecar::files::notice::{FileLoss, Notice, unreadable};
+use crate::tools::sidecar::files::notice::{Notice, unreadable};
 use crate::tools::sidecar::files::parse::emitter::Sink;
 use crate::tools::sidecar::files::pods::{FilePods, Lookup, Patience};
 use crate::tools::sidecar::files::queue::ReadQueue;
@@ -340,10 +340,9 @@ impl Tailer {
 
         let before = self.reader.parser.counts.emitted;
         let turn = self.reader.read(&mut self.table, known, previous, pod, sink, now);
-        if let Some(offset) = self.reader.take_hole()
+        if let Some(notice) = self.reader.take_notice()
             && !is_excluded
         {
-            let notice = Notice::Cut { offset, loss: FileLoss::default() };
             self.control.notify(&known.saved.path, &notice);
         }
 

@@ -58,6 +58,22 @@ fn files_outside_the_globs_are_not_shipped() {
 }
 
 #[test]
+fn utf16_without_a_byte_order_mark_causes_a_warning_unless_it_is_configured() {
+    let utf16 = Vec::from_iter("started\n".encode_utf16().flat_map(u16::to_le_bytes));
+
+    let mut rig = following("*.log", "");
+    rig.append("wide.log", &utf16);
+    rig.run(5);
+    assert_warns(&rig, "wide.log: looks like UTF-16 without a byte order mark");
+
+    let mut rig = Rig::new("*.log", "encoding = 'utf-16le'");
+    rig.start();
+    rig.append("wide.log", &utf16);
+    assert_ships(&mut rig, "started");
+    assert_eq!(rig.warnings, "");
+}
+
+#[test]
 fn checkpoints_do_not_accumulate_with_rotations() {
     let mut rig = following("*.log", "");
     for number in 100..140 {
