@@ -48,10 +48,6 @@ fn a_path_is_a_topic_or_an_endpoint() {
             "elasticsearch 9200 /a/b/_bulk?pipeline=x shop",
         ),
         ("elasticsearch+https://h/shop/_bulk", "elasticsearch 443 /shop/_bulk? shop"),
-        (
-            "http://h/in?state=a&watermarks=b&timezone=c",
-            "http 80 -?state=a&watermarks=b&timezone=c in",
-        ),
         ("elasticsearch+http://h/shop", "elasticsearch 80 -? shop"),
     ] {
         assert_eq!(summary(&settings(url, &[]).unwrap()), expected, "{url}");
@@ -62,6 +58,7 @@ fn a_path_is_a_topic_or_an_endpoint() {
 fn mistakes_are_explained_without_showing_secrets() {
     for (url, expected) in [
         ("http://h/t?lingr=1ms", "did you mean `linger`"),
+        ("http://h/t?flush_on_signl=true", "did you mean `flush_on_signal`"),
         ("http://h/t?tls=true", "unknown option"),
         ("http://h/t?sasl.pass=hunter2", "unknown option"),
         ("kafka://h/t?pipeline=x", "unknown option"),

@@ -1,8 +1,8 @@
 //! Finds the pod of each followed file, and decides how long its lines wait for the pod's metadata.
 //!
 //! A log can appear before the API server's event for its pod. The lines of an unknown pod
-//! therefore stay in their file for [`WAIT_TIME`], once per pod. The pod may have opted out, so they
-//! also stay until the server has answered a new list without it. Other files are not delayed.
+//! therefore stay in their file for [`WAIT_TIME`], once per pod. The pod may have opted out, so
+//! they also stay until the server has answered a new list without it. Other files are not delayed.
 //!
 //! An opt-out is saved with the checkpoints, and applies while the pod is unknown after a restart.
 

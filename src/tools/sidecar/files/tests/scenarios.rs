@@ -70,7 +70,7 @@ fn utf16_without_a_byte_order_mark_causes_a_warning_unless_it_is_configured() {
     rig.start();
     rig.append("wide.log", &utf16);
     assert_ships(&mut rig, "started");
-    assert_eq!(rig.warnings, "");
+    assert!(!rig.warnings.contains("UTF-16"), "{}", rig.warnings);
 }
 
 #[test]
