@@ -93,7 +93,7 @@ fn drain_sends_to_another_tenant_only_on_request() {
 fn leave_backlog(env: &TestEnv, url: &str, line: &str) {
     let input = env.file("input");
     std::fs::write(&input, format!("{line}\n")).unwrap();
-    let url = format!("{url}&name=shop&spool.dir={}", env.spool_dir().display());
+    let url = of_shop(env, url);
     let output = logdrive(&["ship", "--to", &url, "--deadline=300ms", input.to_str().unwrap()]);
     assert_eq!(output.status.code(), Some(1), "{output:?}");
 }
@@ -146,15 +146,18 @@ fn drain_does_not_mix_tenants_whose_urls_differ_only_in_a_secret() {
     assert_eq!((drain(&["--set", option]).status.code(), moved()), (Some(1), 1));
 }
 
-/// Returns the URL of the service `shop`, which logs in with `key`.
 fn url_with_key(env: &TestEnv, server: &Endpoint, key: &str) -> String {
-    let login = format!("sasl.insecure_cleartext=true&http.headers=X-Api-Key:{key}");
-    url(env, server, &format!("{login}&name=shop&spool.dir={}", env.spool_dir().display()))
+    url(env, server, &format!("sasl.insecure_cleartext=true&http.headers=X-Api-Key:{key}"))
+}
+
+/// Adds the name and the spool directory of a service.
+fn of_shop(env: &TestEnv, url: &str) -> String {
+    format!("{url}&name=shop&spool.dir={}", env.spool_dir().display())
 }
 
 /// Ships nothing to `url`, which delivers what it may adopt. Returns the warnings.
-fn restart(url: &str) -> String {
-    let output = logdrive(&["ship", "--to", url, "/dev/null"]);
+fn restart(env: &TestEnv, url: &str) -> String {
+    let output = logdrive(&["ship", "--to", &of_shop(env, url), "/dev/null"]);
     assert!(output.status.success(), "{output:?}");
     String::from_utf8(output.stderr).unwrap()
 }
@@ -172,7 +175,7 @@ fn a_backlog_waits_for_its_own_key_or_for_the_command_in_the_warning() {
     let refused = server.requests().len();
     let accepted = || server.requests().split_off(refused);
     status.store(200, Ordering::SeqCst);
-    let warnings = restart(&url_with_key(&env, &server, "hunter-new"));
+    let warnings = restart(&env, &url_with_key(&env, &server, "hunter-new"));
     assert_eq!(accepted(), [""; 0]);
     assert_eq!(warnings.matches("with another key").count(), 2, "{warnings}");
 
@@ -191,7 +194,7 @@ fn a_backlog_waits_for_its_own_key_or_for_the_command_in_the_warning() {
     assert!(request.contains("hunter-new") && request.matches("record of").count() == 1);
 
     let other = if request.contains("record of first") { "second" } else { "first" };
-    restart(&url_with_key(&env, &server, &format!("hunter-{other}")));
+    restart(&env, &url_with_key(&env, &server, &format!("hunter-{other}")));
     let [_, request] = &accepted()[..] else { panic!("{:?}", accepted()) };
     assert!(request.contains(&format!("record of {other}")), "{request}");
 }
@@ -203,13 +206,13 @@ fn a_backlog_whose_key_was_refused_goes_out_with_the_next() {
     leave_backlog(&env, &old, "before the refusal");
 
     status.store(401, Ordering::SeqCst);
-    let client = open(&old);
+    let client = open(&of_shop(&env, &old));
     client.info("after the refusal");
     wait::until("the 401", || format!("{:?}", client.stats()).contains("HTTP 401"));
     client.close(Duration::from_millis(100)).unwrap_err();
 
     status.store(200, Ordering::SeqCst);
-    restart(&url_with_key(&env, &server, "new"));
+    restart(&env, &url_with_key(&env, &server, "new"));
     let mut requests = server.requests();
     requests.retain(|request| request.contains("X-Api-Key: new"));
     for record in ["before the refusal", "after the refusal"] {
@@ -227,7 +230,7 @@ fn a_backlog_goes_out_after_its_key_was_rotated_in_its_file() {
 
     certificates::write(&key, "new\n");
     status.store(200, Ordering::SeqCst);
-    restart(&url);
+    restart(&env, &url);
     let request = server.requests().pop().unwrap();
     assert!(request.contains("X-Api-Key: new") && request.contains("record"), "{request}");
 }
