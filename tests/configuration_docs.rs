@@ -9,9 +9,7 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
 use logdrive::Config;
-use logdrive::internals::config::{
-    Accepts, Kind, OPTIONS, OptionSpec, PRODUCTION, PresetScope, settings_of,
-};
+use logdrive::internals::config::{Accepts, Kind, OPTIONS, OptionSpec, settings_of};
 use outline::{ESSENTIAL, INTRODUCTION, SECTIONS, SYNTAX, WHILE_UNSET};
 
 #[path = "configuration_docs/outline.rs"]
@@ -138,29 +136,7 @@ fn push_option(text: &mut String, name: &str, mark: &str) {
         text.push('\n');
     }
     text.push('\n');
-    if name == "preset" {
-        push_preset(text);
-    }
     push_wrapped(text, &format!("{mark}Default: {}.{}", default(spec), values(spec)));
-}
-
-fn push_preset(text: &mut String) {
-    text.push_str("| Option | Default with `production` | Where |\n|---|---|---|\n");
-    for default in &PRODUCTION {
-        let name = default.name;
-        let is_flag = name.starts_with("--");
-        let link =
-            if is_flag { format!("`{name}`") } else { format!("[`{name}`](#{})", anchor(name)) };
-        let place = match default.scope {
-            PresetScope::Everywhere => "Everywhere",
-            PresetScope::NativeProgram => {
-                "In a program's own client, except in Java and with `memory://`"
-            }
-            PresetScope::Run => "In `logdrive run`",
-        };
-        text.push_str(&format!("| {link} | `{}` | {place} |\n", default.value));
-    }
-    text.push('\n');
 }
 
 fn default(spec: &OptionSpec) -> String {

@@ -1,26 +1,22 @@
-//! Closes a client on a `logdrive-close` thread, for a future that needs no particular runtime.
+//! Runs a close or another long wait on a `logdrive-close` thread, for a future that needs no
+//! particular runtime.
 
 use std::future::poll_fn;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
-use std::time::Duration;
 
-use crate::client::Client;
 use crate::client::lifecycle::closers;
-use crate::primitives::error::Error;
-use crate::stats::Snapshot;
 use crate::sys::sync::mutex::Mutex;
 
-#[derive(Default)]
-struct State {
+struct State<T> {
     /// Whether the thread has ended, or will never run.
     is_over: bool,
-    result: Option<Result<Snapshot, Error>>,
+    result: Option<T>,
     waker: Option<Waker>,
 }
 
-impl State {
-    fn poll(&mut self, context: &Context<'_>) -> Poll<Option<Result<Snapshot, Error>>> {
+impl<T> State<T> {
+    fn poll(&mut self, context: &Context<'_>) -> Poll<Option<T>> {
         if self.is_over {
             return Poll::Ready(self.result.take());
         }
@@ -30,15 +26,15 @@ impl State {
 }
 
 /// Wakes the future when it is dropped, with or without a result.
-struct Completion(Arc<Mutex<State>>);
+struct Completion<T>(Arc<Mutex<State<T>>>);
 
-impl Completion {
-    fn finish(self, result: Result<Snapshot, Error>) {
+impl<T> Completion<T> {
+    fn finish(self, result: T) {
         self.0.lock().result = Some(result);
     }
 }
 
-impl Drop for Completion {
+impl<T> Drop for Completion<T> {
     fn drop(&mut self) {
         let mut state = self.0.lock();
         state.is_over = true;
@@ -51,13 +47,13 @@ impl Drop for Completion {
     }
 }
 
-pub(super) async fn close(client: Client, deadline: Duration) -> Result<Snapshot, Error> {
-    let state = Arc::<Mutex<State>>::default();
+pub(super) async fn run<T: Send + 'static>(wait: impl FnOnce() -> T + Clone + Send + 'static) -> T {
+    let state = Arc::new(Mutex::new(State { is_over: false, result: None, waker: None }));
     let completion = Completion(state.clone());
-    let closing = client.clone();
-    closers::start(move || completion.finish(closing.close(deadline)));
+    let on_thread = wait.clone();
+    closers::start(move || completion.finish(on_thread()));
 
     let result = poll_fn(|context| state.lock().poll(context)).await;
     // Without a thread, blocking is better than leaving the records undelivered.
-    result.unwrap_or_else(|| client.close(deadline))
+    result.unwrap_or_else(wait)
 }

@@ -199,8 +199,7 @@ impl ClientExt for Client {
         deadline: Duration,
         mut go_on: impl FnMut() -> bool,
     ) -> Result<(), Error> {
-        let request = self.request_flush();
-        if request.is_none_or(|request| request.wait(Occasion::Timeout(deadline), &mut go_on)) {
+        if self.fork_chain().flush(Occasion::Timeout(deadline), &mut go_on) {
             return Ok(());
         }
         Err(self.timeout_error())
@@ -263,9 +262,13 @@ impl ClientExt for Client {
         mut go_on: impl FnMut() -> bool,
     ) -> Result<(), Error> {
         self.fork_chain().withdraw_offer();
-        let Some(request) = self.request_flush() else { return self.close_checked(deadline) };
         let occasion = deadline.map_or(Occasion::Close, Occasion::Timeout);
-        self.close_after_flush(request.wait(occasion, &mut go_on))
+        let is_flushed = self.fork_chain().flush(occasion, &mut go_on);
+        if is_flushed && self.process().is_none() {
+            // The close may yet start a pipeline, for the records of earlier runs.
+            return self.close_checked(deadline);
+        }
+        self.close_after_flush(is_flushed)
     }
 
     fn close_as_garbage(self) {

@@ -12,7 +12,6 @@ use crate::pipeline::flush::FlushRequest;
 use crate::primitives::clock::Clock;
 use crate::primitives::error::{Code, Error};
 use crate::primitives::ids::Moment;
-use crate::sys::signal::signals;
 use crate::sys::sync::mutex::Mutex;
 use crate::sys::thread;
 
@@ -118,8 +117,6 @@ impl Flushes {
         let mut pending = self.pending.lock();
         if pending.is_empty() {
             let pending = self.pending.clone();
-            // The thread inherits this mask.
-            let _blocked = signals::block_all();
             thread::start("logdrive-flush", move || complete(&pending))
                 .map_err(|error| Error::caused_by(Code::Io, error))?;
         }

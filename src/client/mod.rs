@@ -42,7 +42,7 @@ use crate::client::logger::shared::LoggerCore;
 use crate::config::{Builder, Config, Control, DirectivesError, MAIN_DESTINATION};
 use crate::pipeline;
 use crate::pipeline::StartError;
-use crate::pipeline::flush::FlushRequest;
+use crate::pipeline::flush::{FlushRequest, Occasion};
 use crate::pipeline::source::RecordSource;
 use crate::pipeline::telemetry::Telemetry;
 use crate::primitives::error::{Code, Error};
@@ -83,15 +83,17 @@ const FIRST_STREAM: StreamId = StreamId(0);
 /// | A log call with `direct_writes` | For its own write, and 5 ms for another writer | No |
 /// | A log call at or above `flush_on` | While it makes progress | No |
 /// | `flush` or `close` with a timeout | Up to that timeout | Up to that timeout |
-/// | Dropping, or `close` without a timeout | While it makes progress | Up to 5 s |
-/// | A normal exit | While it makes progress | Up to 2 s |
+/// | Dropping, or `close` without a timeout | While it makes progress | 5 s, extended |
+/// | A normal exit | While it makes progress | 2 s, extended |
+/// | A signal that `flush_on_signal` covers | Up to 2 s in all | Within the same 2 s |
 /// | A framework's flush, reload or stop | While it makes progress | The same, up to 5 s |
 /// | A process's first eight forks | Up to 1 s for all of them | The same, but only as root |
 /// | Opening a client | Up to 1 s, for a crashed run's last lines | No |
 ///
-/// Setting `close.deadline` replaces the limits of 5 s and 2 s. It then also limits how long a
-/// close or exit waits for a local output. After a drop has waited in vain, further drops and the
-/// exit wait for that destination only while it makes progress.
+/// An *extended* wait goes on until the server has acknowledged nothing for 2 s, and for at most
+/// 30 s in all. Setting `close.deadline` replaces both extended waits with that fixed limit, which
+/// then applies to local outputs too. After a drop has waited in vain, further drops and the exit
+/// wait for that destination only while it makes progress.
 ///
 /// A local output *makes progress* until it has written nothing for 5 s, and a server until it has
 /// acknowledged nothing for 0.5 s. For a destination that reports errors, both times are 0.1 s.
@@ -299,6 +301,8 @@ impl Client {
     /// Blocks until every destination has acknowledged or dropped each record accepted so far. Use
     /// [`Client::flush_checked`] to distinguish the two. Other threads can keep logging.
     ///
+    /// It also waits for the records that child processes which have ended have left for a server.
+    ///
     /// # Errors
     ///
     /// `DeadlineExceeded` on timeout, with the connection errors. The records remain in the spool.
@@ -313,7 +317,7 @@ impl Client {
     ///
     /// # Errors
     ///
-    /// [`Code::DeadlineExceeded`] if an output has stalled.
+    /// [`Code::DeadlineExceeded`] if an output has stalled, or after 2 s.
     pub fn flush_in_signal_handler() -> Result<(), Code> {
         if signals::flush_all() { Ok(()) } else { Err(Code::DeadlineExceeded) }
     }
@@ -337,9 +341,19 @@ impl Client {
     /// `DeadlineExceeded` on timeout, or `Io` if the helper thread cannot be started.
     pub async fn flush_async(&self, deadline: Duration) -> Result<FlushReport, Error> {
         let before = self.reported_losses();
-        if let (Some(process), Some(request)) = (self.process(), self.request_flush()) {
-            let clock = *self.fork_chain().clock();
-            if !process.flushes.watch(request, clock, deadline)?.await {
+        let clock = *self.fork_chain().clock();
+        let start = clock.moment();
+        if let (Some(process), Some(request)) = (self.process(), self.request_flush())
+            && !process.flushes.watch(request, clock, deadline)?.await
+        {
+            return Err(self.timeout_error());
+        }
+
+        if self.fork_chain().has_inherited_records() {
+            let core = self.shared.core.clone();
+            let occasion = Occasion::Timeout(deadline);
+            let wait = move || core.fork_chain().flush_inherited(occasion, start, &mut || true);
+            if !async_close::run(wait).await {
                 return Err(self.timeout_error());
             }
         }
@@ -446,11 +460,10 @@ impl Client {
     ///
     /// As for [`Client::close`].
     pub async fn close_async(self, deadline: Duration) -> Result<Snapshot, Error> {
-        async_close::close(self, deadline).await
+        async_close::run(move || self.close(deadline)).await
     }
 
-    /// Like [`Client::close`], and waits as dropping the client does: up to `close.deadline`, and
-    /// unless that option is set, for a local output as long as it makes progress.
+    /// Like [`Client::close`], and [waits](Client#waiting) as dropping the client does.
     ///
     /// # Errors
     ///

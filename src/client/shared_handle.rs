@@ -3,7 +3,7 @@
 //! Frameworks create and destroy their outputs freely, on each reload of a configuration or plugin.
 //! None of that may wait for the network, or leave a client behind. So a client that has lost its
 //! last handle *lingers*: a thread (`logdrive-close`) closes it once its records are delivered or
-//! `close.deadline` has passed, unless it is shared again first.
+//! a close would have given up, unless it is shared again first.
 
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -129,9 +129,7 @@ impl SharedHandle {
         }
 
         let occasion = deadline.map_or(Occasion::Close, Occasion::Timeout);
-        let is_flushed =
-            client.request_flush().is_none_or(|request| request.wait(occasion, &mut go_on));
-        if !is_flushed {
+        if !client.fork_chain().flush(occasion, &mut go_on) {
             return Err(client.timeout_error());
         }
         client.check_drops()

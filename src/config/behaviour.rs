@@ -77,8 +77,6 @@ pub struct Behaviour {
 
     /// Whether our signal handler is also installed for SIGSEGV, SIGILL and SIGFPE.
     pub(crate) handles_faults: bool,
-    /// Whether SIGTERM may end the process at once, so that a preset sets `flush_on_signal`.
-    pub(crate) may_die_at_sigterm: bool,
     /// Whether a log call must allow for being made by a signal handler.
     pub(crate) expects_calls_from_signal_handlers: bool,
     /// Whether `direct_writes` makes `flush_on=error` the default for files.
@@ -111,7 +109,6 @@ impl Default for Behaviour {
             reported_host: None,
 
             handles_faults: true,
-            may_die_at_sigterm: true,
             expects_calls_from_signal_handlers: true,
             flushes_files_at_error: false,
         }
@@ -125,8 +122,6 @@ impl Behaviour {
             ClientKind::SynchronousAdapter => self.flushes_files_at_error = true,
             ClientKind::RuntimeWithSigsegv => {
                 self.handles_faults = false;
-                // The JVM also handles SIGTERM, and exits normally.
-                self.may_die_at_sigterm = false;
                 self.expects_calls_from_signal_handlers = false;
             }
             ClientKind::Run => self.reads_pipes = true,
@@ -141,7 +136,6 @@ impl Behaviour {
                 self.prefers_own_worker_number = false;
                 self.has_relatives = false;
 
-                self.may_die_at_sigterm = false;
                 self.prepares_for_change_of_user = false;
                 self.ends_idle_threads = false;
                 // Most commands have no other channel for a client's warnings.

@@ -1,53 +1,8 @@
-//! The option `preset`, which changes the defaults of other options.
-//!
-//! A released preset is frozen like any default. A better set of defaults needs a new name.
+//! The option `preset`, which is shorthand for other options.
 
 use crate::config::choices::Preset;
-use crate::config::table::{ClientSettings, OPTIONS};
+use crate::config::table::OPTIONS;
 use crate::config::{Config, ConfigError};
-
-/// What `preset=production` sets. `docs/configuration.md` is generated from it.
-pub static PRODUCTION: [PresetDefault; 6] = [
-    PresetDefault { name: "record.origin", value: "true", scope: PresetScope::Everywhere },
-    PresetDefault { name: "redact.detect", value: "secrets", scope: PresetScope::Everywhere },
-    PresetDefault { name: "follow.fields", value: "true", scope: PresetScope::Everywhere },
-    PresetDefault { name: "flush_on_signal", value: "true", scope: PresetScope::NativeProgram },
-    PresetDefault { name: "aliases", value: "false", scope: PresetScope::Run },
-    PresetDefault { name: "--parse", value: "auto", scope: PresetScope::Run },
-];
-
-/// One default that a preset changes.
-#[derive(Debug)]
-pub struct PresetDefault {
-    /// An option, or a flag with its dashes.
-    pub name: &'static str,
-    /// The new default.
-    pub value: &'static str,
-    /// The clients to which it applies.
-    pub scope: PresetScope,
-}
-
-/// The clients to which a default of a preset applies.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum PresetScope {
-    /// All of them.
-    Everywhere,
-    /// That of a program which SIGTERM may end at once. A JVM and our commands handle that signal
-    /// and exit normally, and `memory://` has nothing to deliver.
-    NativeProgram,
-    /// That of `logdrive run`.
-    Run,
-}
-
-impl PresetScope {
-    fn includes(self, client: &ClientSettings) -> bool {
-        match self {
-            Self::Everywhere => true,
-            Self::NativeProgram => client.behaviour.may_die_at_sigterm && !client.is_in_memory,
-            Self::Run => client.behaviour.reads_pipes,
-        }
-    }
-}
 
 /// Returns `config` with the preset's values for the options that no source sets.
 pub(super) fn apply(mut config: Config) -> Result<Config, ConfigError> {
@@ -59,17 +14,17 @@ pub(super) fn apply(mut config: Config) -> Result<Config, ConfigError> {
     Ok(config)
 }
 
-/// Returns the value that the preset of `config` gives to the option or flag `name`, if any.
+/// Returns the value that the preset of `config` gives to the option `name`, if any.
 pub(crate) fn default_of(config: &Config, name: &str) -> Option<&'static str> {
     let client = &config.groups.client;
-    let defaults = match client.preset {
-        Preset::None => return None,
-        Preset::Production => &PRODUCTION,
-    };
-
-    let default = defaults.iter().find(|it| it.name == name)?;
-    let is_set = config.sources.contains_key(name) || config.set_in_main.contains(&default.name);
-    (!is_set && default.scope.includes(client)).then_some(default.value)
+    let is_set = config.sources.contains_key(name) || config.set_in_main.contains(&name);
+    match (client.preset, name) {
+        _ if is_set => None,
+        (Preset::Production, "redact.detect") => Some("secrets"),
+        // A JVM exits normally at SIGTERM, and its handlers are best left alone.
+        (Preset::Production, "flush_on_signal") if client.behaviour.handles_faults => Some("true"),
+        (Preset::Production | Preset::None, _) => None,
+    }
 }
 
 #[cfg(test)]
@@ -86,19 +41,10 @@ mod tests {
 
     #[test]
     fn the_preset_equals_its_options() {
-        let mut spelled_out = settings(
-            "kafka://b/t?name=shop&record.origin=true&redact.detect=secrets&follow.fields=true\
-             &flush_on_signal=true",
-        );
+        let mut spelled_out =
+            settings("kafka://b/t?name=shop&redact.detect=secrets&flush_on_signal=true");
         spelled_out.client.preset = Preset::Production;
         assert_eq!(settings(URL), spelled_out);
-    }
-
-    #[test]
-    fn each_default_names_an_option_or_a_flag() {
-        for PresetDefault { name, .. } in &PRODUCTION {
-            assert!(name.starts_with("--") || OPTIONS.iter().any(|it| it.name == *name), "{name}");
-        }
     }
 
     #[test]
@@ -107,8 +53,8 @@ mod tests {
         config.load_environment([("LOGDRIVE_REDACT_DETECT", "none")]).unwrap();
         config.set("preset", "production").unwrap();
 
-        let batch = config.settings().unwrap().batch;
-        assert!(batch.record_origin && !batch.redacts());
+        let settings = config.settings().unwrap();
+        assert!(settings.client.flush_on_signal && !settings.batch.redacts());
     }
 
     #[test]
@@ -125,9 +71,7 @@ mod tests {
             client.destinations[1].batch.clone()
         };
 
-        assert!(second("linger=1s").record_origin && second("linger=1s").redacts());
-        assert!(!second("record.origin=false").record_origin);
-        assert!(!second("destination.k.record.origin=false").record_origin);
+        assert!(second("linger=1s").redacts());
         assert!(!second("redact.detect=none").redacts());
 
         let both = Detectors::SECRETS.union(Detectors::CARDS);
@@ -135,24 +79,24 @@ mod tests {
     }
 
     #[test]
-    fn a_jvm_and_a_test_get_no_signal_handlers() {
+    fn a_jvm_keeps_its_signal_handlers() {
         let mut jvm = Config::from_url(URL).unwrap();
         crate::config::binding::expect_sigsegv(&mut jvm);
         assert!(!jvm.settings().unwrap().client.flush_on_signal);
-        assert!(!settings("memory://?preset=production").client.flush_on_signal);
     }
 
     #[cfg(feature = "cli")]
     #[test]
-    fn only_run_turns_the_aliases_off() {
+    fn our_commands_keep_their_signals() {
         let run = Config::from_url(URL).unwrap().for_program_output("sh").unwrap();
-        let run = run.settings().unwrap();
-        assert!(!run.batch.aliases && !run.client.flush_on_signal);
 
         let mut command = Config::from_url(URL).unwrap();
         command.for_command().unwrap();
-        let command = command.settings().unwrap();
-        assert!(command.batch.aliases && !command.client.flush_on_signal);
+
+        for config in [run, command] {
+            let client = config.settings().unwrap().client;
+            assert!(client.is_flush_on_signal_set.0 && !client.flush_on_signal);
+        }
     }
 
     #[test]
@@ -170,11 +114,6 @@ mod tests {
         let found = settings("http://h/in?preset=nginx&preset=production");
         assert_eq!(found.client.preset, Preset::Production);
         assert_eq!(found.http.request.query, "preset=nginx");
-    }
-
-    #[test]
-    fn a_line_of_text_stays_without_the_origin() {
-        assert!(!settings("stdout://?name=shop&preset=production").batch.record_origin);
     }
 
     #[test]

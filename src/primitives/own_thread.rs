@@ -13,8 +13,7 @@ thread_local! {
 }
 
 /// Starts a thread that is marked as logdrive's own, so that the `log`, `tracing` and `slog`
-/// adapters ignore what it logs. It inherits the caller's signal mask, and its name is cut to 15
-/// bytes.
+/// adapters ignore what it logs. Its name is cut to 15 bytes.
 pub(crate) fn start<T: Send + 'static>(
     name: &str,
     body: impl FnOnce() -> T + Send + 'static,

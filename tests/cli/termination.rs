@@ -1,4 +1,4 @@
-//! A container with `flush_on_signal` that a signal ends while its threads log.
+//! A container that a signal ends while its threads log.
 
 #![allow(unsafe_code, reason = "the standard library has no signal handlers")]
 
@@ -64,19 +64,19 @@ fn url(env: &TestEnv, address: SocketAddr) -> String {
 
 /// Terminates the service and removes its rings. Returns the signal that has killed it.
 fn replace_container(env: &TestEnv, address: SocketAddr, handler: &str) -> Option<i32> {
-    let signal = terminate(env, &url(env, address), handler);
+    let signal = terminate(env, &url(env, address), handler, "TERM");
     fs::remove_dir_all(env.ring_dir()).unwrap();
     signal
 }
 
-fn terminate(env: &TestEnv, url: &str, handler: &str) -> Option<i32> {
+fn terminate(env: &TestEnv, url: &str, handler: &str, signal: &str) -> Option<i32> {
     let mut command = Command::new(std::env::current_exe().unwrap());
     command.args(["--exact", "termination::child_process"]).current_dir(env.disk());
     command.env(HANDLER, handler).env("LOGDRIVE_URL", url).stdout(Stdio::null());
     let mut child = command.spawn().unwrap();
     wait::until("it logs", || fs::metadata(env.file(LEDGER)).is_ok_and(|it| it.len() > 1_000));
 
-    process::signal(child.id(), "TERM");
+    process::signal(child.id(), signal);
     child.wait().unwrap().signal()
 }
 
@@ -108,12 +108,18 @@ fn a_run_that_the_signal_kills_tells_its_end() {
 }
 
 #[test]
-fn the_preset_is_enough_for_that() {
-    let env = TestEnv::new();
-    let receiver = ReceiverProcess::start(&env.receiver_dir(0), &[]);
-    let url = env.url(&[receiver.address], "name=shop&preset=production");
-    assert_eq!(terminate(&env, &url, "none"), Some(libc::SIGTERM));
-    assert_complete(&env);
+fn without_a_handler_that_needs_no_option() {
+    for (options, name, number) in [
+        ("name=shop", "TERM", libc::SIGTERM),
+        ("name=shop", "HUP", libc::SIGHUP),
+        ("name=shop&preset=production", "HUP", libc::SIGHUP),
+    ] {
+        let env = TestEnv::new();
+        let receiver = ReceiverProcess::start(&env.receiver_dir(0), &[]);
+        let url = env.url(&[receiver.address], options);
+        assert_eq!(terminate(&env, &url, "none", name), Some(number));
+        assert_complete(&env);
+    }
 }
 
 #[test]
@@ -143,9 +149,9 @@ fn an_http_server_gets_the_last_records_and_a_flight_recorder_stays_for_recovery
         let env = TestEnv::new();
         let server = Endpoint::start(|_| (200, String::new()));
         let rings = env.ring_dir();
-        let options = format!("flush_on_signal=true&linger=10s&codec=none{option}");
+        let options = format!("linger=10s&codec=none{option}");
         let url = format!("http://{}/app?ring.dir={}&{options}", server.address, rings.display());
-        assert_eq!(terminate(&env, &url, "none"), Some(libc::SIGTERM));
+        assert_eq!(terminate(&env, &url, "none", "TERM"), Some(libc::SIGTERM));
 
         // Beside a flight recorder, the threads log on during the wait.
         let accepted = accepted_lines(&env);

@@ -16,7 +16,7 @@ Most applications need only these options. See docs/deployment.md for a checklis
 /// The options that most applications need: the name, what it sets, and the default in short.
 pub const ESSENTIAL: [(&str, &str, &str); 11] = [
     ("name", "The application's name, under which its records are recovered", "`default`"),
-    ("preset", "Better defaults for a service in production", "`none`"),
+    ("preset", "Masks secrets, and flushes at a crash", "`none`"),
     ("level", "The minimum severity", "`trace`"),
     ("format", "Text or JSON", "`text`"),
     ("attributes", "Fields for every record", "none"),
@@ -30,7 +30,8 @@ pub const ESSENTIAL: [(&str, &str, &str); 11] = [
 
 /// The defaults of options that, while they are unset, do not behave as with their value in the
 /// table. Those values stay, because released programs read them.
-pub const WHILE_UNSET: [(&str, &str); 3] = [
+pub const WHILE_UNSET: [(&str, &str); 4] = [
+    ("flush_on_signal", "only SIGTERM and SIGHUP, and only if they have no handler"),
     ("linger", "`100ms` for most batches to a server, otherwise `20ms`"),
     ("rebind.interval", "`1m` for a connection that has carried records, otherwise `5m`"),
     ("workers", "automatic"),

@@ -93,6 +93,10 @@ RAISED_LEVEL_KEEPS_ARGUMENTS = Exemption(
     "a direct call that only `logdrive level` disables runs as before, so that a forked child starts the threads that revert it",
     lambda plan: plan.framework in ("c", "cpp") and plan.change == "warn",
 )
+SLOW_PIPE_NEEDS_RECOVERY = Exemption(
+    "a signal handler waits for only two seconds",
+    lambda plan: not plan.ends_by_itself() and plan.end != "fatal",
+)
 LOWERED_LEVEL_REACHES_ALL_SINKS = Exemption(
     "Abseil's sinks have no levels, so each gets what an automatic recorder enables; it must then have warned",
     lambda plan: plan.has_automatic_recorder() and plan.framework == "absl",
@@ -104,7 +108,7 @@ def flushes_on_signal(plan: Plan) -> bool:
         # The host's later action replaces logdrive's, and an ignored signal runs no handler.
         before = plan.signal.before
         return plan.flush_on_signal and not plan.signal.after and not (before and before.behaviour == "ignore")
-    return plan.flush_on_signal and plan.status() < 0
+    return plan.flushes_at_sigterm_by_default() or (plan.flush_on_signal and plan.status() < 0)
 
 
 @dataclasses.dataclass
@@ -253,7 +257,9 @@ def check_outputs(plan: Plan, twin: Twin, result: Result, site: Site) -> None:
         place = f"at the end, the {kind}"
         # A daemon recovers what its parent has left.
         may_repeat = kind.endswith("pipe") and plan.daemon != "none"
-        assert_lines(place, output.text(), plan, twin, due_at_end(plan, twin, result), may_repeat)
+        is_cut_short = kind == "slow_pipe" and SLOW_PIPE_NEEDS_RECOVERY.applies(plan)
+        due = set() if is_cut_short else due_at_end(plan, twin, result)
+        assert_lines(place, output.text(), plan, twin, due, may_repeat)
         assert_order(place, output.text(), plan)
 
     for output in working.values():

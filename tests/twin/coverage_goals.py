@@ -121,6 +121,8 @@ def features(plan: Plan) -> set[str]:
         found.add(f"{plan.framework} with threads at exit")
     if plan.flush_on_signal:
         found.add(f"{plan.language} with flush_on_signal")
+    if plan.flushes_at_sigterm_by_default() and "pipe" in plan.outputs:
+        found.add("SIGTERM with a pipe and no option")
     if plan.preset:
         found.add(f"{plan.language} with the preset")
     found |= {f"{plan.framework} with {name}={getattr(plan, name)}" for name in _BY_FRAMEWORK}
@@ -168,7 +170,7 @@ def _signal_goals() -> set[str]:
 
 
 def goals() -> set[str]:
-    wanted = {*_KNOWN_FAULTS, *(f"the outputs {outputs}" for outputs in DESTINATIONS), *_signal_goals()}
+    wanted = {*_KNOWN_FAULTS, "SIGTERM with a pipe and no option", *(f"the outputs {outputs}" for outputs in DESTINATIONS), *_signal_goals()}
     for it in FRAMEWORKS:
         wanted |= _side_effect_goals(it)
         wanted |= {f"{it.name} with threads at exit", f"{it.language} with flush_on_signal"}

@@ -261,6 +261,11 @@ class Plan:
                 return host_signals.HANDLER_EXIT_STATUS
         return 0
 
+    def flushes_at_sigterm_by_default(self) -> bool:
+        """Whether SIGTERM kills the program, and `flush_on_signal` is unset, which it never is with the preset."""
+        is_killed = self.end == "sigterm" and self.status() < 0
+        return is_killed and not self.flush_on_signal and not self.preset and set(self.outputs) != {"file"}
+
     def ends_by_itself(self) -> bool:
         """Whether it calls the C library's `exit`, as the JVM does even when it halts."""
         return self.status() >= 0 and self.end != "exec"

@@ -43,7 +43,7 @@ pub(crate) use crate::client::lifecycle::exit_flag::has_begun;
 use crate::client::lifecycle::exit_helper::{ExitHelper, Outcome};
 use crate::client::lifecycle::process::ProcessState;
 use crate::client::lifecycle::{
-    self, clients, closers, control_watch, daemon, exit_flag, failure, increment_up_to,
+    self, clients, closers, control_watch, daemon, exit_flag, failure, increment_up_to, termination,
 };
 use crate::pipeline::flush::{ExitOutcome, FlushRequest, Occasion};
 use crate::primitives::{clock, own_thread};
@@ -319,6 +319,8 @@ extern "C" fn at_exit() {
     // A forked child has no state until it logs.
     let Some(state) = STATE.get() else { return ROLE.set(Role::Exiting) };
     let _held = cancel::hold_off();
+    termination::await_death();
+
     let has_logged = matches!(ROLE.replace(Role::Exiting), Role::Registered);
     // Relaxed, here and below: see `State`.
     state.is_handler_running.store(true, Ordering::Relaxed);
@@ -351,7 +353,7 @@ fn leave_to_helper(in_handler: InHandler) {
     let pipelines = || clients.iter().filter_map(|client| client.fork_chain().running());
     let flushers = || pipelines().filter_map(ProcessState::flusher);
     let start = || flushers().any(|flusher| flusher.start_thread("logdrive-exit", run_as_helper));
-    match state().helper.run(start) {
+    match state().helper.run(Duration::MAX, start) {
         Outcome::Finished => {}
         // Without background threads there are no records, and recovery removes the files.
         Outcome::NotStarted if in_handler == InHandler::Probably => {

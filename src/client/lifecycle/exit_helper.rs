@@ -34,7 +34,8 @@ pub(super) struct ExitHelper {
 
 impl ExitHelper {
     /// Calls `start`, which returns whether it has requested a helper thread, and waits for that.
-    pub(super) fn run(&self, start: impl FnOnce() -> bool) -> Outcome {
+    /// After `timeout`, the helper counts as stuck.
+    pub(super) fn run(&self, timeout: Duration, start: impl FnOnce() -> bool) -> Outcome {
         // Acquire: pairs with `finish`.
         let finished = || self.finished.load(Ordering::Acquire);
         // Relaxed: it only bounds the wait.
@@ -47,13 +48,14 @@ impl ExitHelper {
         }
 
         let mut seen = steps();
-        let mut moved_at = now();
+        let started_at = now();
+        let mut moved_at = started_at;
         while finished() == earlier {
             if steps() != seen {
                 seen = steps();
                 moved_at = now();
             }
-            if now().since(moved_at) >= STALL_TIME {
+            if now().since(moved_at) >= STALL_TIME || now().since(started_at) >= timeout {
                 return Outcome::Stuck;
             }
 

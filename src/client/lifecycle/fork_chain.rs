@@ -24,18 +24,18 @@ use crate::client::lifecycle::direct_writers::DirectWriters;
 use crate::client::lifecycle::owner::Owner;
 use crate::client::lifecycle::process::ProcessState;
 use crate::client::lifecycle::topics::Topics;
-use crate::client::lifecycle::{control_watch, exit_flag, fork_count};
+use crate::client::lifecycle::{self, control_watch, exit_flag, fork_count};
 use crate::config::Settings;
 use crate::outputs::local::OpenLock;
 use crate::pipeline;
-use crate::pipeline::flush::Occasion;
+use crate::pipeline::flush::{Occasion, has_inherited_records};
 use crate::pipeline::source::RecordSource;
 use crate::pipeline::{
     Descriptors, DirectWriter, HeldLogFiles, Pipeline, StartError, StartOptions, survey,
 };
 use crate::primitives::clock::Clock;
 use crate::primitives::error::{Code, Error};
-use crate::primitives::ids::StreamId;
+use crate::primitives::ids::{Moment, StreamId};
 use crate::primitives::warning::WarningSink;
 use crate::ring::{Arena, DumpCause, Refusal};
 use crate::stats::health::records;
@@ -62,7 +62,7 @@ const CHILDREN_INTERVAL: Duration = Duration::from_secs(1);
 /// How often a client replaces its run by itself. Each run keeps some memory, and a program may
 /// switch its effective user for every request.
 const REPLACEMENTS_MAX: usize = 16;
-/// The least time that a close gets after the local outputs have used up `close.deadline`.
+/// The least time that a close gets after its flush has used up `close.deadline`.
 const STOP_TIME_MIN: Duration = Duration::from_secs(1);
 
 /// How long log calls wait for the death of the process. A signal mask can postpone it.
@@ -633,10 +633,9 @@ impl ForkChain {
 
     /// Starts a pipeline if the process that opened the client has none, but other processes have
     /// left records. A server that only forks workers is the last one who can deliver them, or warn
-    /// that nobody will.
+    /// that nobody will. A forked child does so only for its own descendants.
     pub(super) fn start_for_orphans(&self) {
-        let is_opener = self.opener == fork::generation();
-        if !is_opener || self.is_closed() || self.process().is_some() {
+        if self.is_closed() || self.process().is_some() {
             return;
         }
 
@@ -644,7 +643,12 @@ impl ForkChain {
             self.settings.client.warnings
                 && !survey::warnings(&self.settings, &self.former_roots).is_empty()
         };
-        if self.has_orphans() || must_warn() {
+        let is_needed = if self.opener == fork::generation() {
+            self.has_orphans() || must_warn()
+        } else {
+            has_inherited_records(&self.settings)
+        };
+        if is_needed {
             let _stay_stored = self.start_now();
         }
     }
@@ -682,8 +686,42 @@ impl ForkChain {
         Some(stream)
     }
 
+    /// Waits for the accepted records, and for those that ended descendants have left. Returns
+    /// whether all are acknowledged or counted as lost. `go_on` ends the wait by returning false.
+    pub(crate) fn flush(&self, occasion: Occasion, go_on: &mut dyn FnMut() -> bool) -> bool {
+        let start = self.clock.moment();
+        let flusher = self.process().and_then(ProcessState::flusher);
+        let is_flushed = flusher.is_none_or(|flusher| flusher.request().wait(occasion, go_on));
+        is_flushed && self.flush_inherited(occasion, start, go_on)
+    }
+
+    /// The second half of a [`ForkChain::flush`] that began at `start`.
+    pub(crate) fn flush_inherited(
+        &self,
+        occasion: Occasion,
+        start: Moment,
+        go_on: &mut dyn FnMut() -> bool,
+    ) -> bool {
+        if !self.has_inherited_records() {
+            return true;
+        }
+
+        // A parent may never have logged.
+        let _stay_stored = self.start_now();
+        let Some(process) = self.running() else { return false };
+        if let Some(pipeline) = process.pipeline() {
+            pipeline.request_recovery();
+        }
+        process.flusher().is_some_and(|it| it.wait_for_inherited(occasion, start, go_on))
+    }
+
+    /// Returns whether descendants that have ended have left undelivered records.
+    pub(crate) fn has_inherited_records(&self) -> bool {
+        !self.settings.client.is_in_memory && has_inherited_records(&self.settings)
+    }
+
     /// Closes the client, and waits up to `deadline` for delivery. Without a deadline, the options
-    /// decide. Returns whether all accepted records were acknowledged or counted as lost.
+    /// decide. Returns what [`ForkChain::flush`] does.
     pub(crate) fn stop(&self, deadline: Option<Duration>) -> bool {
         self.end_control();
         self.withdraw_offer();
@@ -712,10 +750,11 @@ impl ForkChain {
         if let Some(mut locks) = self.open_locks.try_lock() {
             locks.clear();
         }
+        lifecycle::signals::update_stand_in();
 
         // Release: publishes the final statistics and warnings.
         self.has_stopped.store(true, Ordering::Release);
-        is_drained
+        is_drained && !self.has_inherited_records()
     }
 
     /// Waits for delivery as long as a close does, but leaves the client open.
@@ -749,17 +788,23 @@ impl ForkChain {
         }
     }
 
-    /// Waits for the local outputs while they make progress, which may take longer than
-    /// `close.deadline`. A forked child also waits for its servers here, because this wait gives up
-    /// early if it has an heir. Returns the time that remains for the rest of the close.
+    /// Waits for the destinations while they make progress, which may take longer than
+    /// `close.deadline`. Returns the time that remains for the rest of the close.
     fn flush_for_close(&self, process: &ProcessState) -> Duration {
         let deadline = self.settings.client.close_deadline;
         let start = self.clock.moment();
         let Some(flusher) = process.flusher() else { return deadline };
 
+        // Children may have ended since the last scan.
+        if let Some(pipeline) = process.pipeline() {
+            pipeline.request_recovery();
+        }
+
+        let sending = flusher.request_of_network();
         let is_flushed = flusher.flush_local(Occasion::Close);
-        let is_child = self.opener != fork::generation();
-        if is_flushed && is_child && !flusher.request().wait(Occasion::Close, &mut || true) {
+        let is_sent = sending.wait(Occasion::Close, &mut || true)
+            && self.flush_inherited(Occasion::Close, start, &mut || true);
+        if !is_sent {
             return Duration::ZERO;
         }
 

@@ -21,7 +21,7 @@
 //!   `exit_helper`. `exit_flag` says whether that has begun.
 //! * `signals` flushes them at a fatal signal, and `daemon` before the first forks, which
 //!   `fork_count` counts.
-//! * `termination` ends their runs before SIGTERM or SIGINT kills the process.
+//! * `termination` ends their runs before SIGTERM, SIGHUP or SIGINT kills the process.
 //! * `failure` ships the flight recorders at a panic or an exit with an error.
 //! * `control_watch` reads the control file while a client with a framework has no threads.
 //! * `closers` are the threads that close clients in the background.

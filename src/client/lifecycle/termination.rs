@@ -1,5 +1,5 @@
-//! Delivers the records of a process that SIGTERM or SIGINT is about to kill, with
-//! `flush_on_signal`, and ends its runs.
+//! Delivers the records of a process that SIGTERM, SIGHUP or SIGINT is about to kill, and ends its
+//! runs.
 //!
 //! A flush alone proves no end, because other threads keep logging. So the pipelines are stopped as
 //! at an exit, by a helper thread. A log call that comes too late waits for the death of the
@@ -7,26 +7,33 @@
 //! unknown.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use crate::client::lifecycle::clients::{self, OpenClient};
 use crate::client::lifecycle::exit_flag;
 use crate::client::lifecycle::exit_helper::ExitHelper;
+use crate::config::Settings;
 use crate::pipeline::flush::{Flusher, Occasion};
-use crate::primitives::own_thread;
+use crate::primitives::ids::Moment;
+use crate::primitives::{clock, own_thread};
 use crate::sys::memory::reserve;
 use crate::sys::process::per_process::PerProcess;
 
-/// The time that a flushed pipeline gets to tell its end. It must then still be able to save the
-/// end before the helper counts as stuck.
-const STOP_TIMEOUT: Duration = Duration::from_millis(600);
+/// The time that a flushed pipeline gets to tell its end.
+const STOP_TIMEOUT: Duration = Duration::from_millis(400);
+/// The time that the helper gets after the waits for delivery, to tell or save the ends.
+const GRACE: Duration = Duration::from_millis(600);
+/// How long other threads wait for the death of the process, which is longer than a handler takes.
+const DEATH_TIMEOUT: Duration = Duration::from_secs(4);
 
 static STATE: PerProcess<State> = PerProcess::new();
 
 #[derive(Default)]
 struct State {
     has_begun: AtomicBool,
+    /// The monotonic time at which the waits for delivery end.
+    deadline: AtomicU64,
     helper: ExitHelper,
 }
 
@@ -35,17 +42,52 @@ pub(super) fn prepare() {
     STATE.get_or_init(State::default);
 }
 
-/// Called in the signal handler.
-pub(super) fn end_runs() {
+/// Returns whether a client with these `settings` delivers its records before such a signal.
+pub(super) fn flushes_at_termination(settings: &Settings) -> bool {
+    let client = &settings.client;
+    if client.is_flush_on_signal_set.0 {
+        return client.flush_on_signal;
+    }
+
+    // The next run completes a file, but a container's console and servers may get no next run.
+    let is_file = |it: &Settings| it.local.place.is_some() && it.local.stream.is_none();
+    !settings.all_destinations().all(is_file)
+}
+
+/// Notes that a signal will kill the process. Returns false if the process has no clients, or once
+/// the handler of an earlier signal has had its time.
+pub(super) fn begin() -> bool {
+    let Some(state) = STATE.get() else { return false };
+    // Relaxed: the swap only elects one thread.
+    let is_first = !state.has_begun.swap(true, Ordering::Relaxed);
+    if !is_first {
+        await_death();
+    }
+    is_first
+}
+
+/// Waits if a signal is about to kill the process, so that the caller does not change its status.
+pub(super) fn await_death() {
+    // Relaxed: the flag guards no data.
+    if STATE.get().is_some_and(|state| state.has_begun.load(Ordering::Relaxed)) {
+        std::thread::sleep(DEATH_TIMEOUT);
+    }
+}
+
+/// Gives the servers up to `timeout`, and ends the runs. Called in the signal handler.
+pub(super) fn end_runs(timeout: Duration) {
     let Some(state) = STATE.get() else { return };
     if own_thread::is_ours() || exit_flag::has_begun() {
         return;
     }
 
+    let deadline = Moment(clock::monotonic_nanos()).after(timeout);
+    // Relaxed: see `run_as_helper`.
+    state.deadline.store(deadline.0, Ordering::Relaxed);
+
     reserve::avoid_malloc();
-    state.helper.run(|| {
-        // A second signal waits for the same helper. Relaxed: the swap only elects one thread.
-        let mut is_started = state.has_begun.swap(true, Ordering::Relaxed);
+    state.helper.run(timeout + GRACE, || {
+        let mut is_started = false;
         clients::for_each(|client| {
             if !is_started && let Some(flusher) = flusher_to_end(client) {
                 is_started = flusher.start_thread("logdrive-exit", run_as_helper);
@@ -59,14 +101,18 @@ pub(super) fn end_runs() {
 fn flusher_to_end(client: &dyn OpenClient) -> Option<&Arc<Flusher>> {
     let chain = client.fork_chain();
     let flusher = chain.running()?.flusher()?;
-    let is_wanted = chain.settings().client.flush_on_signal && !chain.is_closed();
+    let is_wanted = flushes_at_termination(chain.settings()) && !chain.is_closed();
     (is_wanted && flusher.has_network_destination()).then_some(flusher)
 }
 
 fn run_as_helper() {
     own_thread::mark(true);
-    let Some(State { helper, .. }) = STATE.get() else { return };
+    let Some(State { helper, deadline, .. }) = STATE.get() else { return };
     helper.step();
+
+    // Relaxed: the request for this thread has published it.
+    let deadline = Moment(deadline.load(Ordering::Relaxed));
+    let occasion = Occasion::Termination(deadline.since(Moment(clock::monotonic_nanos())));
 
     let clients = clients::all();
     let mut flushes = Vec::new();
@@ -88,7 +134,7 @@ fn run_as_helper() {
     }
 
     for (process, request, must_end) in flushes {
-        let outcome = request.wait_at_exit(Occasion::Termination, &mut || {
+        let outcome = request.wait_at_exit(occasion, &mut || {
             helper.step();
             true
         });

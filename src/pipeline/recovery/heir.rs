@@ -5,8 +5,8 @@
 //! a verifier misses if it never ends.
 //!
 //! Each slot names the ancestors of its process. They thus know which orphans to wait for,
-//! whether they were left to it, given up or cut off by a kill. A close fails if any of their
-//! records remain.
+//! whether they were left to it, given up or cut off by a kill. A flush or close fails if any of
+//! their records remain.
 
 use std::cmp::Reverse;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -14,6 +14,7 @@ use std::time::Duration;
 
 use crate::config::Settings;
 use crate::pipeline::shared::context::DestinationContext;
+use crate::pipeline::shared::flush_tracker::OutputState;
 use crate::pipeline::shared::wait_rules::{
     Circumstances, Decision, Limits, Occasion, Progress, Relatives,
 };
@@ -26,6 +27,8 @@ use crate::sys::process;
 const GENERATIONS_MAX: usize = 3;
 /// The least time between two lookups of one wait. Each lists the slots.
 const LOOKUP_INTERVAL: Duration = Duration::from_secs(1);
+/// How often a flush reads the files of descendants again.
+const INHERITED_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Returns how long the exit of a client with these `settings` waits for each of its servers.
 pub(in crate::pipeline) fn offered_wait(settings: &Settings) -> Duration {
@@ -37,7 +40,7 @@ pub(in crate::pipeline) fn offered_wait(settings: &Settings) -> Duration {
 }
 
 /// Returns whether descendants that have ended have left undelivered records to a destination with
-/// these `settings`. It reads their files, so call it once the destination's threads have stopped.
+/// these `settings`. It reads their files.
 pub(in crate::pipeline) fn has_inherited_records(settings: &Settings) -> bool {
     if !has_relatives(settings) {
         return false;
@@ -48,11 +51,47 @@ pub(in crate::pipeline) fn has_inherited_records(settings: &Settings) -> bool {
     catch_unwind(AssertUnwindSafe(find)).unwrap_or(true)
 }
 
+/// Waits until a destination has delivered the records that ended descendants have left, and
+/// returns whether it has. `go_on` ends the wait by returning false.
+pub(in crate::pipeline) fn wait_for_inherited(
+    shared: &DestinationContext,
+    limits: &Limits,
+    go_on: &mut dyn FnMut() -> bool,
+) -> bool {
+    let tracker = &shared.flush_tracker;
+    let mut decider = Decider::new(shared, limits);
+    let start = shared.clock.moment();
+
+    while has_inherited_records(&shared.settings) {
+        let waited = shared.clock.moment().since(start);
+        let progress = Progress {
+            waited,
+            stalled_for: tracker.silent_for().map_or(waited, |silence| silence.min(waited)),
+            is_failing: tracker.output_state() == OutputState::Failing,
+            is_refused: tracker.is_refused(),
+            is_in_private_memory: false,
+        };
+        if decider.decide(limits, progress) != Decision::Wait || tracker.is_closed() || !go_on() {
+            return false;
+        }
+
+        // Further descendants may have ended.
+        shared.mailbox.adoption.request_scan();
+        std::thread::sleep(INHERITED_INTERVAL);
+    }
+    true
+}
+
 /// A killed process leaves a slot even if all of its records are delivered.
 fn has_records(slot: &Entry) -> bool {
     // No close waits for these, since not even root delivers them.
     if slots::other_user(&slot.spool_dir()).is_some() {
         return false;
+    }
+
+    // The rings come first, because recovery may be moving their records to the spool.
+    if rings::waiting_records(&slot.arena_path(), slot.instance).is_some_and(|count| count > 0) {
+        return true;
     }
 
     let mut budget_bytes = COUNTED_BYTES_MAX;
@@ -61,8 +100,7 @@ fn has_records(slot: &Entry) -> bool {
 
     // Delivered segments are freed, so a spool that is too large to count is a backlog.
     let is_too_large = budget_bytes == 0 && !is_whole;
-    let in_rings = || rings::waiting_records(&slot.arena_path(), slot.instance).unwrap_or(0);
-    spooled > 0 || is_too_large || in_rings() > 0
+    spooled > 0 || is_too_large
 }
 
 /// Only a process itself can put its lines in order with its other output.
@@ -94,6 +132,7 @@ impl<'a> Decider<'a> {
             self.look_up_if_due();
         }
 
+        let limits = limits.extend(self.shared.flush_tracker.silent_for());
         let decision = limits.decide(progress, self.relatives);
         if decision == Decision::Leave {
             self.shared.mailbox.set_heir(self.heir.take());

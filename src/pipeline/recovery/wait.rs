@@ -31,13 +31,16 @@ pub(in crate::pipeline) fn for_orphans(
     within(shared, Limits { total: Some(deadline), ..Limits::default() }, go_on)
 }
 
-/// Like [`for_orphans`], with the rules for the end of a client.
+/// Like [`for_orphans`], with the rules for the end of a client, and the total time of `limits`.
 pub(in crate::pipeline) fn for_orphans_at_end(
     shared: &DestinationContext,
-    deadline: Duration,
+    limits: &Limits,
     go_on: &mut dyn FnMut() -> bool,
 ) -> bool {
-    within(shared, Limits { total: Some(deadline), is_end: true, ..Limits::default() }, go_on)
+    let Limits { total, extended, .. } = *limits;
+    let at_end =
+        Limits { total, extended, heir_wait_min: total, is_end: true, ..Limits::default() };
+    within(shared, at_end, go_on)
 }
 
 fn within(

@@ -72,6 +72,8 @@ pub(crate) struct FlushTracker {
     is_closed: AtomicBool,
     /// The number of records delivered so far, including those of adopted spools.
     progress: AtomicU64,
+    /// The monotonic time at which that number last changed, or 0.
+    progressed_at: AtomicU64,
     /// The moment until which the destination counts as acknowledging.
     delivery_due: AtomicU64,
     output_state: AtomicU8,
@@ -230,8 +232,11 @@ impl FlushTracker {
     /// Publishes what a waiting caller needs to tell a slow destination from a stalled one.
     /// `delivered` is the number of records delivered so far.
     pub(crate) fn set_progress(&self, delivered: u64, state: OutputState) {
-        // Relaxed, both: they only bound waits.
-        self.progress.store(delivered, Ordering::Relaxed);
+        // Relaxed, all: they only bound waits.
+        if self.progress.swap(delivered, Ordering::Relaxed) != delivered {
+            self.progressed_at.store(clock::monotonic_nanos(), Ordering::Relaxed);
+        }
+        // Relaxed: as above.
         self.output_state.store(state as u8, Ordering::Relaxed);
     }
 
@@ -260,6 +265,13 @@ impl FlushTracker {
     pub(crate) fn progress(&self) -> u64 {
         // Relaxed: see `set_progress`.
         self.progress.load(Ordering::Relaxed)
+    }
+
+    /// Returns the time since the latest delivery, if there has been any.
+    pub(crate) fn silent_for(&self) -> Option<Duration> {
+        // Relaxed: see `set_progress`.
+        let progressed_at = Moment(self.progressed_at.load(Ordering::Relaxed));
+        (progressed_at.0 > 0).then(|| Moment(clock::monotonic_nanos()).since(progressed_at))
     }
 
     pub(crate) fn output_state(&self) -> OutputState {

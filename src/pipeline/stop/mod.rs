@@ -13,10 +13,11 @@ use std::time::Duration;
 
 use crate::pipeline::batcher::Batcher;
 use crate::pipeline::branch::Branch;
-use crate::pipeline::recovery::{heir, survey, wait};
+use crate::pipeline::recovery::{survey, wait};
 use crate::pipeline::sender::Sender;
 use crate::pipeline::shared::own_end;
 use crate::pipeline::shared::spool_handle::SpoolHandle;
+use crate::pipeline::shared::wait_rules::Limits;
 use crate::pipeline::telemetry::{StatsPublisher, Telemetry};
 use crate::pipeline::threads::{BatcherThread, StoppingThread};
 use crate::ring::Registry;
@@ -45,15 +46,12 @@ struct StoppingDestination {
     telemetry: Telemetry,
     /// Whether all of the destination's records are acknowledged or accounted for.
     is_resolved: bool,
-    /// Whether the close has ended its wait for orphans without seeing all of them delivered.
-    may_leave_orphans: bool,
 }
 
 /// A destination whose threads have been waited for.
 struct Joined {
     telemetry: Telemetry,
     is_resolved: bool,
-    may_leave_orphans: bool,
     /// Whether recovery had not finished.
     has_orphans: bool,
     /// `None` if a thread hangs.
@@ -95,7 +93,6 @@ impl Stopping {
                 sender,
                 telemetry,
                 is_resolved: false,
-                may_leave_orphans: false,
             });
         }
         Some(Self { destinations, main: branches[0].telemetry.clone(), predecessor: None })
@@ -104,9 +101,8 @@ impl Stopping {
     /// Commits the accepted records, waits for their delivery until `deadline`, and stops the
     /// threads.
     ///
-    /// Returns whether all records of this client, and all that its descendants have left, are
-    /// acknowledged or counted as lost, at every destination. Those of earlier runs are delivered
-    /// only while that makes progress, and do not count.
+    /// Returns whether all records of this client are acknowledged or counted as lost, at every
+    /// destination. Orphans are delivered only while that makes progress, and do not count.
     ///
     /// Slots without undelivered records are removed. The event callback gets the queued events and
     /// is never called again.
@@ -154,10 +150,10 @@ impl Stopping {
         let mut joined = Vec::new();
         for destination in self.destinations {
             let telemetry = destination.telemetry.clone();
-            let StoppingDestination { is_resolved, may_leave_orphans, .. } = destination;
+            let is_resolved = destination.is_resolved;
             let has_orphans = destination.runs() && !wait::are_orphans_delivered(&telemetry.shared);
             let stopped = destination.join(rest);
-            joined.push(Joined { telemetry, is_resolved, may_leave_orphans, has_orphans, stopped });
+            joined.push(Joined { telemetry, is_resolved, has_orphans, stopped });
         }
 
         // A thread that hangs may still use the arena.
@@ -166,14 +162,12 @@ impl Stopping {
         }
 
         let mut is_complete = true;
-        for Joined { telemetry, is_resolved, may_leave_orphans, has_orphans, stopped } in joined {
+        for Joined { telemetry, is_resolved, has_orphans, stopped } in joined {
             let is_drained = match stopped {
                 Some(stopped) => stopped.close(&telemetry),
                 None => false,
             };
-            let leaves_inherited =
-                || may_leave_orphans && heir::has_inherited_records(telemetry.settings());
-            let is_resolved = is_resolved && is_drained && !leaves_inherited();
+            let is_resolved = is_resolved && is_drained;
             telemetry.shared.flush_tracker.close(is_resolved);
             if has_orphans {
                 warn_of_unread_orphans(&telemetry);
@@ -206,16 +200,14 @@ impl Stopping {
                 continue;
             }
 
-            let shared = &destination.telemetry.shared;
-            let is_late = rest().is_zero();
-            if awaits_recovery {
-                let is_done = !is_late && wait::for_orphans_at_end(shared, rest(), &mut || true);
-                // That wait does not cover an orphan whose recovery has failed.
-                let has_failed = shared.counters.batch.recovery_failures.value() > 0;
-                destination.may_leave_orphans = !is_done || has_failed;
-            }
-            if is_late {
+            if rest().is_zero() {
                 continue;
+            }
+
+            let shared = &destination.telemetry.shared;
+            if awaits_recovery {
+                let limits = Limits { total: Some(rest()), ..Limits::default() };
+                let _warned_of_later = wait::for_orphans_at_end(shared, &limits, &mut || true);
             }
 
             // Losses during the flush and the recovery are reported in new records. If the orphans

@@ -1,7 +1,8 @@
 //! Installs all of the library's signal handlers, and passes each signal on to the application.
 //!
 //! Our handler takes over the mask and flags of the action that it replaces, so that the
-//! application's handler runs as it would without ours.
+//! application's handler runs as it would without ours. A second handler, the *stand-in*, replaces
+//! only the default action of SIGTERM and SIGHUP. It has no state, so it can come and go.
 //!
 //! Invariants:
 //!
@@ -24,6 +25,9 @@ use crate::sys::{errno, os};
 
 const FAULTS: [c_int; 4] = [libc::SIGSEGV, libc::SIGBUS, libc::SIGILL, libc::SIGFPE];
 const STOP_REQUESTS: [c_int; 2] = [libc::SIGTERM, libc::SIGINT];
+/// The signals that get the stand-in. SIGINT is not among them, because ncurses and an embedded
+/// Python handle it only if they find the default action.
+const WITH_STAND_IN: [c_int; 2] = [libc::SIGTERM, libc::SIGHUP];
 
 /// Flags without a meaning for our signals, by which another copy of the library knows our action.
 const OWN_FLAGS: c_int = libc::SA_NOCLDSTOP | libc::SA_NOCLDWAIT;
@@ -47,7 +51,7 @@ pub(crate) struct Selection {
 
 /// They run with the asynchronous signals blocked, and must not panic.
 pub(crate) struct Hooks {
-    /// Runs before the previous action.
+    /// Runs before the previous action, unless `terminated` takes its place.
     pub(crate) before: fn(),
     /// Runs if the application's handler returns.
     pub(crate) after: fn(),
@@ -88,6 +92,7 @@ struct Delivery {
 }
 
 static HOOKS: OnceBox<Hooks> = OnceBox::new();
+static STAND_IN_HOOK: OnceBox<fn()> = OnceBox::new();
 static SLOTS: [Slot; 7] = [
     Slot::new(libc::SIGSEGV),
     Slot::new(libc::SIGBUS),
@@ -142,6 +147,7 @@ pub(crate) fn install_hooks(hooks: Hooks, selection: Selection) {
             continue;
         }
 
+        replace_action(slot.signal, is_stand_in, &default_action());
         let Some(action) = signals::action_of(slot.signal) else { continue };
         let is_left_alone = slot.signal == libc::SIGABRT && !selection.stop_requests;
         if action.sa_sigaction == SIG_DFL || (is_function(&action) && !is_left_alone) {
@@ -150,6 +156,45 @@ pub(crate) fn install_hooks(hooks: Hooks, selection: Selection) {
             slot.install();
         }
     }
+}
+
+/// Makes SIGTERM and SIGHUP call `hook` before they end the process, if they have their default
+/// action. The hook runs as [`Hooks`] do.
+pub(crate) fn install_stand_in(hook: fn()) {
+    // Such a process gets these signals only if it has a handler, which would interrupt its calls.
+    if is_init_process() {
+        return;
+    }
+
+    STAND_IN_HOOK.get_or_init(|| Box::new(hook));
+    crate::sys::module::pin();
+
+    let mut action = default_action();
+    action.sa_sigaction = stand_in_handler();
+    // Go's threads require the alternate stack.
+    action.sa_flags = libc::SA_SIGINFO | libc::SA_ONSTACK | libc::SA_RESTART | OWN_FLAGS;
+
+    // With the flag, the application's one-shot handler has begun, and the next signal must kill.
+    let is_unhandled = |action: &libc::sigaction| {
+        action.sa_sigaction == SIG_DFL && action.sa_flags & libc::SA_RESETHAND == 0
+    };
+    for signal in WITH_STAND_IN {
+        replace_action(signal, is_unhandled, &action);
+    }
+}
+
+/// Restores the default action wherever the stand-in is still installed.
+pub(crate) fn remove_stand_in() {
+    if STAND_IN_HOOK.get().is_none() {
+        return;
+    }
+    for signal in WITH_STAND_IN {
+        replace_action(signal, is_stand_in, &default_action());
+    }
+}
+
+pub(super) fn is_stand_in(action: &libc::sigaction) -> bool {
+    action.sa_sigaction == stand_in_handler()
 }
 
 /// Returns the state of the application's handler on the calling thread. [`Handler::Left`] is
@@ -228,6 +273,10 @@ impl Slot {
             return;
         }
 
+        if delivery.is_direct && STOP_REQUESTS.contains(&self.signal) && !is_init_process() {
+            return self.apply_default(false);
+        }
+
         self.run_hook(|hooks| (hooks.before)());
         let may_be_fault = is_fault || (FAULTS.contains(&self.signal) && !delivery.has_info);
         if delivery.is_direct || (may_be_fault && is_endless(delivery)) {
@@ -237,19 +286,16 @@ impl Slot {
     }
 
     fn apply_default(&self, is_fault: bool) {
-        // The kernel discards a signal with the default action that is sent to an init process.
-        if !is_fault && std::process::id() == 1 {
+        if !is_fault && is_init_process() {
             return;
         }
 
         self.note_death();
-        // SAFETY: all zeros is the default action.
-        set_action(self.signal, &unsafe { MaybeUninit::zeroed().assume_init() });
+        set_action(self.signal, &default_action());
 
         // Returning repeats a faulting access, but any other signal must be raised again.
         if !is_fault || !matches!(self.signal, libc::SIGBUS | libc::SIGSEGV) {
-            // SAFETY: sends a signal to this thread.
-            unsafe { libc::raise(self.signal) };
+            raise(self.signal);
         }
     }
 
@@ -288,24 +334,23 @@ impl Slot {
     fn note_death(&self) {
         if crash_name(self.signal as u64).is_some() {
             self.run_hook(|hooks| (hooks.crashed)(self.signal as u8));
-        } else if std::process::id() != 1 {
+        } else if !is_init_process() {
             self.run_hook(|hooks| (hooks.terminated)());
         }
     }
 
     fn run_hook(&self, call: impl FnOnce(&Hooks)) {
         if let Some(hooks) = self.hooks() {
-            let _errno = errno::save();
-            let _blocked = signals::block_all();
-            signal_stack::with_room(|| call(hooks));
+            run_protected(|| call(hooks));
         }
     }
 }
 
 impl Delivery {
-    fn new(signal: c_int, info: *mut siginfo_t, context: *mut c_void) -> Self {
+    /// `handler` is the address of the function that has got these arguments.
+    fn new(handler: usize, signal: c_int, info: *mut siginfo_t, context: *mut c_void) -> Self {
         let installed = signals::action_of(signal);
-        let is_ours = installed.is_none_or(|action| action.sa_sigaction == our_handler());
+        let is_ours = installed.is_none_or(|action| action.sa_sigaction == handler);
         let has_info =
             !info.is_null() && installed.is_none_or(|it| it.sa_flags & libc::SA_SIGINFO != 0);
         let mut delivery = Self { info, context, has_info, is_direct: is_ours };
@@ -352,12 +397,70 @@ fn our_handler() -> usize {
 }
 
 extern "C" fn handle(signal: c_int, info: *mut siginfo_t, context: *mut c_void) {
-    let delivery = Delivery::new(signal, info, context);
+    let delivery = Delivery::new(our_handler(), signal, info, context);
     if signal == libc::SIGBUS && delivery.info().is_some_and(guard::absorbs) {
         return;
     }
     if let Some(slot) = Slot::of(signal) {
         slot.apply_previous(delivery);
+    }
+}
+
+fn stand_in_handler() -> usize {
+    let handler: extern "C" fn(c_int, *mut siginfo_t, *mut c_void) = stand_in;
+    handler as usize
+}
+
+extern "C" fn stand_in(signal: c_int, info: *mut siginfo_t, context: *mut c_void) {
+    // A forked child inherits the handler, and may be the first process of a new namespace.
+    if !Delivery::new(stand_in_handler(), signal, info, context).is_direct || is_init_process() {
+        return;
+    }
+
+    if let Some(hook) = STAND_IN_HOOK.get() {
+        run_protected(hook);
+    }
+    set_action(signal, &default_action());
+    raise(signal);
+}
+
+fn run_protected(hook: impl FnOnce()) {
+    let _errno = errno::save();
+    let _blocked = signals::block_all();
+    signal_stack::with_room(hook);
+}
+
+/// The kernel discards a signal with the default action that is sent to such a process.
+fn is_init_process() -> bool {
+    std::process::id() == 1
+}
+
+fn raise(signal: c_int) {
+    // SAFETY: sends a signal to this thread.
+    unsafe { libc::raise(signal) };
+}
+
+fn default_action() -> libc::sigaction {
+    // SAFETY: all zeros is the default action.
+    unsafe { MaybeUninit::zeroed().assume_init() }
+}
+
+/// Installs `action` if the present one `is_replaceable`.
+fn replace_action(
+    signal: c_int,
+    is_replaceable: fn(&libc::sigaction) -> bool,
+    action: &libc::sigaction,
+) {
+    if !signals::action_of(signal).is_some_and(|present| is_replaceable(&present)) {
+        return;
+    }
+
+    let mut replaced = default_action();
+    // SAFETY: as in `set_action`, and `replaced` has room for the result.
+    let has_replaced = unsafe { libc::sigaction(signal, action, &raw mut replaced) } == 0;
+    // Another thread may have installed its handler since the check.
+    if has_replaced && !is_replaceable(&replaced) {
+        set_action(signal, &replaced);
     }
 }
 

@@ -8,6 +8,7 @@ use std::io;
 use std::mem::MaybeUninit;
 
 use crate::sys::os;
+use crate::sys::signal::signal_handlers;
 
 /// The highest signal number on any supported system.
 pub(in crate::sys) const SIGNAL_MAX: libc::c_int = 64;
@@ -138,7 +139,8 @@ pub(crate) fn in_handler() -> InHandler {
 
     for signal in STOP_REQUESTS {
         let Some(action) = action_of(signal) else { continue };
-        let is_default = action.sa_sigaction == libc::SIG_DFL;
+        let is_default =
+            action.sa_sigaction == libc::SIG_DFL || signal_handlers::is_stand_in(&action);
         // A one-shot action keeps its flags when it has been used.
         let is_used = is_default && action.sa_flags & libc::SA_RESETHAND != 0;
         let has_handler = !is_default && action.sa_sigaction != libc::SIG_IGN;

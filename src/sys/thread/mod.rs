@@ -29,6 +29,7 @@ use std::time::Duration;
 
 use crate::sys::os;
 use crate::sys::process::per_process::PerProcess;
+use crate::sys::signal::signals;
 use crate::sys::sync::mutex::{Condvar, Mutex};
 
 /// The stack size of our threads, which is the Rust standard library's default. The application's
@@ -153,7 +154,7 @@ struct Start {
     body: Box<dyn FnOnce() + Send>,
 }
 
-/// Starts a thread. The name is cut to 15 bytes.
+/// Starts a thread that blocks all asynchronous signals. The name is cut to 15 bytes.
 pub(crate) fn start<T: Send + 'static>(
     name: &str,
     body: impl FnOnce() -> T + Send + 'static,
@@ -178,6 +179,9 @@ pub(crate) fn start<T: Send + 'static>(
 
     let name = CString::new(&name.as_bytes()[..name.len().min(NAME_BYTES_MAX)])?;
     let start = Box::new(Start { name, body: Box::new(body) });
+
+    // The thread inherits this mask.
+    let _blocked = signals::block_all();
     // The scheduling attributes are optional, so retry without them if they are refused.
     let id = create(start, set_scheduling).or_else(|(start, _refused)| create(start, |_| {}));
     let id = id.map_err(|(_start, error)| error)?;

@@ -12,6 +12,7 @@ use std::time::Duration;
 use std::{mem, slice, thread};
 
 use crate::config::{Adopter, ClientKind, Settings};
+use crate::pipeline::flush::NETWORK_EXIT;
 use crate::primitives::clock::Clock;
 use crate::primitives::ids::Moment;
 use crate::primitives::plural::counted;
@@ -97,9 +98,17 @@ impl OrphanRecovery {
     }
 
     /// Calls `stop`, which closes the command's own clients, and delivers all orphans within
-    /// `close.deadline`. Returns the result of `stop`.
-    pub(crate) fn drain<T>(mut self, outputs: &Outputs, stop: impl FnOnce() -> T) -> T {
-        let until = self.clock.moment().after(outputs.close_deadline());
+    /// `close.deadline`, or within `extended` while they are acknowledged. Returns the result of
+    /// `stop`.
+    pub(crate) fn drain<T>(
+        mut self,
+        outputs: &Outputs,
+        extended: Duration,
+        stop: impl FnOnce() -> T,
+    ) -> T {
+        let start = self.clock.moment();
+        let mut until = start.after(outputs.close_deadline());
+        let mut delivered = 0;
         self.tried.clear();
 
         // The clients work while the command's own stop, which can take all of the time. Those
@@ -112,6 +121,13 @@ impl OrphanRecovery {
         let outcome = stop();
 
         loop {
+            let counts = self.clients.values().map(|it| it.stats().sender.adopted_delivered);
+            let earlier = mem::replace(&mut delivered, counts.sum());
+            if delivered > earlier {
+                let next_due = self.clock.moment().after(NETWORK_EXIT);
+                until = until.max(next_due.min(start.after(extended)));
+            }
+
             // Without a connection, a client may still have the ends of its runs to tell.
             self.close_if(|client| has_delivered(client) && !is_cut_off(client));
             if self.clock.moment() >= until {

@@ -18,7 +18,7 @@ import weakref
 from collections.abc import Callable
 from types import ModuleType
 
-from logdrive import _native, _printing, _uncaught, _unsent, _uvicorn
+from logdrive import _native, _printing, _signals, _uncaught, _unsent, _uvicorn
 from logdrive._interpreter import IS_SUBINTERPRETER
 
 TYPE_CHECKING = False
@@ -42,6 +42,7 @@ def watch(client: Client) -> None:
     _clients.add(weakref.ref(client, _clients.discard))
     _finalize_with_multiprocessing()
     hook_uvicorn()
+    _signals.watch()
     if client._recorder != "off":
         _uncaught.watch_for_recorder()
 

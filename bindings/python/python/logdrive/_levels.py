@@ -105,7 +105,8 @@ def start_thread() -> None:
     if IS_SUBINTERPRETER or _defers_to_uwsgi_workers() or not _running.acquire(blocking=False):
         return
     try:
-        _start_new_thread(_run, ())
+        # The kernel would give our thread any signal that the program's own threads block.
+        _native._call_without_signals(_start_new_thread, _run, ())
     except RuntimeError:
         # The interpreter is shutting down, or has no thread to spare.
         _running.release()

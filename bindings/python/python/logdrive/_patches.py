@@ -18,6 +18,7 @@ stays unless its end is listed:
 * `add_to_config`: an entry in `_config` of its processes, for `follow`.
 * `add_finder`: the first entry of `sys.meta_path`, for `follow`, which waits for the imports of
   `multiprocessing`, `code`, exceptiongroup, loguru and structlog.
+* SIGNAL: `_signal.signal`, for any client.
 * UVICORN: the name `signal` in `uvicorn.server`, for any client.
 * UWSGI: `uwsgi.post_fork_hook`, for a handler in the master of uWSGI.
 * STRUCTLOG: the methods of structlog's filtering logger, while there is a flight recorder or a
@@ -123,6 +124,7 @@ FACTORY: Callable[[Any], None] = logging.setLogRecordFactory
 EXCEPTIONS = Patch()
 CONSOLES = Patch()
 BOOTSTRAP = Patch()
+SIGNAL = Patch()
 UVICORN = Patch()
 UWSGI = Patch()
 STRUCTLOG = Patch()

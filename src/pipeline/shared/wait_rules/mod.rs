@@ -2,19 +2,21 @@
 //!
 //! [`Limits::new`] gives the time limits of an [`Occasion`], by the first row that applies. *Stall*
 //! limits the time without progress. With *errors*, a destination that reports errors gets only
-//! [`RETRY_TIME`] without progress.
+//! [`RETRY_TIME`] without progress. An *extended* total is not over while the server has
+//! acknowledged something within [`NETWORK_EXIT`], until the end has taken [`EXTENDED_END`] in all.
 //!
 //! | Occasion | If | Total | Stall | Errors |
 //! |---|---|---|---|---|
 //! | `Timeout` | | Its timeout | | |
 //! | Any other | The exit has given up already | Zero | | |
 //! | `Pause` | | Its timeout | | Yes |
-//! | `Termination` | | [`NETWORK_EXIT`], at most `close.deadline` | | Yes |
+//! | `Signal` | | Its timeout | [`SILENCE_TIME`] | Yes |
+//! | `Termination` | | Its timeout, at most `close.deadline` | | Yes |
 //! | `Close`, `Exit` | `close.deadline` is set | What the exit has left of it | | |
 //! | `Close`, `Exit` | A person may read the output | | | Yes |
 //! | Any other | The output is local | | [`LOCAL_STALL`] | Yes |
-//! | `Exit` | | What it has left of [`NETWORK_EXIT`] | | In a child |
-//! | `Close` | | `close.deadline` | | |
+//! | `Exit` | | What it has left of [`NETWORK_EXIT`], extended | | In a child |
+//! | `Close` | | `close.deadline`, extended | | |
 //! | `Collection` | | `close.deadline` | | Yes |
 //! | `Framework`, `Record`, `LastRecord` | | `close.deadline` | [`NETWORK_STALL`] | Yes |
 //!
@@ -56,8 +58,10 @@ const LOCAL_STALL: Duration = Duration::from_secs(5);
 const NETWORK_STALL: Duration = Duration::from_millis(500);
 /// The time that a failing destination gets to recover, for example by reconnecting.
 pub(crate) const RETRY_TIME: Duration = Duration::from_millis(100);
-/// The longest that a network destination delays the exit, unless `close.deadline` is set.
+/// The longest that a silent server delays the exit, unless `close.deadline` is set.
 pub(crate) const NETWORK_EXIT: Duration = Duration::from_secs(2);
+/// The longest that a server which keeps acknowledging delays the close and the exit together.
+pub(crate) const EXTENDED_END: Duration = Duration::from_secs(30);
 /// The time that a server which answers with errors gets to accept a retry.
 const REFUSAL_TIME: Duration = Duration::from_secs(1);
 /// The time that a slow server gets to answer. It ends just before a default exit would give up.
@@ -76,8 +80,10 @@ pub(crate) enum Occasion {
     LastRecord,
     /// The application pauses for at most this long, at a fork or between two runs.
     Pause(Duration),
-    /// A signal is about to kill the process, whose spools already have the records.
-    Termination,
+    /// A signal handler waits for the local outputs for at most this long.
+    Signal(Duration),
+    /// A signal will kill the process after at most this long.
+    Termination(Duration),
     /// The client closes without a deadline of its own.
     Close,
     /// A garbage collector closes the client, possibly in the middle of a request.
@@ -89,7 +95,7 @@ pub(crate) enum Occasion {
 impl Occasion {
     /// Returns whether the client or its process ends.
     pub(crate) fn is_end(self) -> bool {
-        matches!(self, Self::Close | Self::Exit { .. } | Self::Termination)
+        matches!(self, Self::Close | Self::Exit { .. } | Self::Termination(_))
     }
 }
 
@@ -102,8 +108,10 @@ pub(crate) struct Circumstances {
     pub(crate) may_lead_to_pager: bool,
     pub(crate) close_deadline: Duration,
     pub(crate) is_close_deadline_set: bool,
-    /// The time for which the destination has delayed the exit so far.
+    /// How much of its total the exit has used so far.
     pub(crate) exit_delay: Duration,
+    /// How much of [`EXTENDED_END`] is used.
+    pub(crate) end_delay: Duration,
     /// Whether the exit has given up on the destination, which then delays it no further.
     pub(crate) is_abandoned: bool,
 }
@@ -124,6 +132,8 @@ impl Circumstances {
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Limits {
     pub(crate) total: Option<Duration>,
+    /// What replaces `total` while the server keeps acknowledging, if that is longer.
+    pub(crate) extended: Duration,
     /// The limit on the time without progress.
     pub(crate) stall: Option<Duration>,
     /// Whether a destination that reports errors gets only [`RETRY_TIME`] without progress.
@@ -170,13 +180,18 @@ impl Limits {
     pub(crate) fn new(occasion: Occasion, of: &Circumstances) -> Self {
         let none = Self { is_end: occasion.is_end(), ..Self::default() };
         let total = |total| Self { total: Some(total), ..none };
+        let extended = EXTENDED_END.saturating_sub(of.end_delay);
 
         match occasion {
             Occasion::Timeout(timeout) => total(timeout),
             _ if of.is_abandoned => total(Duration::ZERO),
             Occasion::Pause(timeout) => Self { heeds_errors: true, ..total(timeout) },
-            Occasion::Termination => {
-                Self { heeds_errors: true, ..total(NETWORK_EXIT.min(of.close_deadline)) }
+            // A blocked console thus delays only the first of many signals.
+            Occasion::Signal(timeout) => {
+                Self { stall: Some(SILENCE_TIME), heeds_errors: true, ..total(timeout) }
+            }
+            Occasion::Termination(timeout) => {
+                Self { heeds_errors: true, ..total(timeout.min(of.close_deadline)) }
             }
             Occasion::Close | Occasion::Exit { .. } if of.is_close_deadline_set => {
                 total(of.close_deadline.saturating_sub(of.exit_delay))
@@ -186,10 +201,12 @@ impl Limits {
             }
             _ if of.is_local => Self { stall: Some(LOCAL_STALL), heeds_errors: true, ..none },
             Occasion::Exit { is_child } => {
-                Self { heeds_errors: is_child, ..total(NETWORK_EXIT.saturating_sub(of.exit_delay)) }
+                let rest = NETWORK_EXIT.saturating_sub(of.exit_delay).min(extended);
+                Self { extended, heeds_errors: is_child, heir_wait_min: Some(rest), ..total(rest) }
             }
             // A destructor closes the client of each C++ child that returns from `main`.
             Occasion::Close => Self {
+                extended,
                 heir_wait_min: Some(NETWORK_EXIT.min(of.close_deadline)),
                 ..total(of.close_deadline)
             },
@@ -198,6 +215,20 @@ impl Limits {
                 Self { stall: Some(NETWORK_STALL), heeds_errors: true, ..total(of.close_deadline) }
             }
         }
+    }
+
+    /// Returns the limits for a further wait, once `elapsed` of these is used.
+    pub(crate) fn after(&self, elapsed: Duration) -> Self {
+        let total = self.total.map(|total| total.saturating_sub(elapsed));
+        Self { total, extended: self.extended.saturating_sub(elapsed), ..*self }
+    }
+
+    /// Returns the present limits, if the latest acknowledgement was `silent_for` ago.
+    pub(crate) fn extend(&self, silent_for: Option<Duration>) -> Self {
+        if silent_for.is_none_or(|silence| silence >= NETWORK_EXIT) {
+            return *self;
+        }
+        Self { total: self.total.map(|total| total.max(self.extended)), ..*self }
     }
 
     /// Applies the module's second table.

@@ -14,7 +14,7 @@ const NEVER: Duration = Duration::from_secs(3_600);
 enum Ending {
     Exit,
     Close,
-    /// SIGTERM with `flush_on_signal`.
+    /// SIGTERM.
     Termination,
     /// SIGKILL, `_exit` or `exec`.
     Abrupt,
@@ -79,7 +79,7 @@ impl World {
         let occasion = match ending {
             Ending::Exit => Occasion::Exit { is_child: is_forked },
             Ending::Close => Occasion::Close,
-            Ending::Termination => Occasion::Termination,
+            Ending::Termination => Occasion::Termination(NETWORK_EXIT),
             Ending::Abrupt => Occasion::Timeout(Duration::ZERO),
         };
         if has_logged {
@@ -197,4 +197,36 @@ fn a_child_leaves_a_server_that_refuses_or_hangs_only_to_an_heir() {
             assert_eq!(outcome(occasion, minute, None, server), (Decision::GiveUp, 60_000));
         }
     }
+}
+
+/// Returns after how many seconds a wait gives up, if the server acknowledges something each second
+/// until the second `last`.
+fn seconds_until_giving_up(occasion: Occasion, of: Circumstances, last: Option<u64>) -> u64 {
+    let limits = Limits::new(occasion, &of);
+    let gives_up = |second: &u64| {
+        let waited = Duration::from_secs(*second);
+        let silent_for = last.map(|last| waited.saturating_sub(Duration::from_secs(last)));
+        let stalled_for = silent_for.unwrap_or(waited);
+        let progress = Progress { waited, stalled_for, ..Progress::default() };
+        limits.extend(silent_for).decide(progress, Relatives::default()) == Decision::GiveUp
+    };
+    (0..).find(gives_up).unwrap()
+}
+
+#[test]
+fn only_acknowledgements_extend_an_end_and_only_without_a_deadline() {
+    let unset = Circumstances { close_deadline: Duration::from_secs(5), ..Default::default() };
+    let set = Circumstances { is_close_deadline_set: true, ..unset };
+    let resumed = Circumstances { end_delay: Duration::from_secs(20), ..unset };
+    let always = Some(NEVER.as_secs());
+
+    for (occasion, in_outage) in [(Occasion::Exit { is_child: false }, 2), (Occasion::Close, 5)] {
+        assert_eq!(seconds_until_giving_up(occasion, unset, None), in_outage);
+        assert_eq!(seconds_until_giving_up(occasion, unset, Some(0)), in_outage);
+        assert_eq!(seconds_until_giving_up(occasion, unset, Some(10)), 12);
+        assert_eq!(seconds_until_giving_up(occasion, unset, always), 30);
+        assert_eq!(seconds_until_giving_up(occasion, resumed, always), 10);
+        assert_eq!(seconds_until_giving_up(occasion, set, always), 5);
+    }
+    assert_eq!(seconds_until_giving_up(Occasion::Termination(NETWORK_EXIT), unset, always), 2);
 }

@@ -15,6 +15,7 @@ use crate::client::ext::ClientExt;
 use crate::client::logger::adapter_api::{AdapterApi, Call};
 use crate::client::logger::route::Route;
 use crate::client::logger::unfinished::UnfinishedRecords;
+use crate::pipeline::flush::EXTENDED_END;
 use crate::pipeline::{advice, survey};
 use crate::primitives::clock::Clock;
 use crate::record::Structured;
@@ -27,7 +28,7 @@ use crate::{Client, Config, Severity};
 
 /// The part of `record.bytes_max` that is left for the time and the attributes `stream` and `part`.
 const ATTRIBUTES_BYTES: usize = 128;
-/// The time beyond `close.deadline` after which the logger counts as stuck, as on a hung disk.
+/// The time beyond the longest close after which the logger counts as stuck, as on a hung disk.
 const LOGGER_GRACE: Duration = Duration::from_secs(3);
 /// Limits `close.deadline` for a corrected last record, so that an outage does not cost it twice.
 const RESEND_DEADLINE: Duration = Duration::from_secs(1);
@@ -75,7 +76,7 @@ impl Logger {
     pub(super) fn finish(&self, queue: &Queue, ending: &Ending, events: &mut Events) {
         queue.end(ending.clone());
 
-        let timeout = self.close_deadline() + LOGGER_GRACE;
+        let timeout = self.close_deadline().max(self.extended_wait()) + LOGGER_GRACE;
         events.wait_while(Some(timeout), |events| events.is_logging);
         if events.is_logging {
             warn(&format!("records may be lost: logging has not finished within {timeout:?}"));
@@ -95,6 +96,12 @@ impl Logger {
 
     fn close_deadline(&self) -> Duration {
         self.config.settings().map_or(Duration::ZERO, |it| it.client.close_deadline)
+    }
+
+    /// Returns for how long a server that keeps acknowledging is awaited.
+    fn extended_wait(&self) -> Duration {
+        let is_fixed = self.config.settings().is_ok_and(|it| it.client.is_close_deadline_set.0);
+        if is_fixed { Duration::ZERO } else { EXTENDED_END }
     }
 
     fn run(&self, queue: &Queue) -> Result<(), Box<dyn Error>> {
@@ -118,7 +125,7 @@ impl Logger {
         unfinished.end();
 
         let client = ManuallyDrop::into_inner(client);
-        let close = || client.close(settings.client.close_deadline).is_ok();
+        let close = || client.close_default().is_ok();
         self.deliver(&settings.client.name, close)
     }
 
@@ -201,7 +208,7 @@ impl Logger {
 
         // On a host, other names belong to other programs.
         let outputs = Outputs::of([config], Some(name).filter(|_| !is_process_one()));
-        let is_delivered = OrphanRecovery::new(warn).drain(&outputs, close);
+        let is_delivered = OrphanRecovery::new(warn).drain(&outputs, self.extended_wait(), close);
 
         // The client has warned of those with its own name.
         for slot in outputs.undelivered().iter().filter(|it| is_delivered || it.service() != name) {

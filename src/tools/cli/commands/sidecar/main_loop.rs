@@ -84,7 +84,7 @@ fn outputs(running: &Running) -> Outputs {
 fn drain(recovery: OrphanRecovery, running: Running) -> Outcome {
     let outputs = outputs(&running);
     tell_of_other_users(&outputs, &running);
-    let mut outcome = recovery.drain(&outputs, || running.stop(true));
+    let mut outcome = recovery.drain(&outputs, Duration::ZERO, || running.stop(true));
 
     let mut report = |message: &str, is_failure: bool| {
         if !is_failure {
