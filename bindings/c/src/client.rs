@@ -306,7 +306,7 @@ pub extern "C" fn logdrive_flush_local(client: *mut ClientHandle) -> i32 {
 /// Writes the accepted records of all clients to their files, standard streams and spools. It is
 /// async-signal-safe, for a handler that then ends the process. It never waits for the network.
 ///
-/// Returns LOGDRIVE_DEADLINE_EXCEEDED if an output has stalled.
+/// Returns LOGDRIVE_DEADLINE_EXCEEDED if an output has stalled, or after two seconds.
 #[unsafe(no_mangle)]
 pub extern "C" fn logdrive_flush_in_signal_handler() -> i32 {
     guard::blocking(Client::flush_in_signal_handler)
@@ -353,7 +353,7 @@ pub extern "C" fn logdrive_close(client: *mut ClientHandle, deadline_ms: u64) ->
     guard::blocking(|| close(client, Some(deadline_ms)))
 }
 
-/// Like logdrive_close, with the `close.deadline` option as the timeout.
+/// Like logdrive_close, and waits as the `close.deadline` option says.
 #[unsafe(no_mangle)]
 pub extern "C" fn logdrive_close_default(client: *mut ClientHandle) -> i32 {
     guard::blocking(|| close(client, None))

@@ -100,7 +100,8 @@ impl Client {
     }
 
     /// Flushes for up to `timeout` seconds and stops the client. The default is `close.deadline`,
-    /// and unless that is set, a local output gets as long as it makes progress.
+    /// and unless that is set, a local output gets as long as it makes progress, and a server that
+    /// keeps acknowledging up to 30 s.
     ///
     /// Returns True if every accepted record was delivered. The next process with the same `name`
     /// delivers records that remain in the spool.

@@ -40,8 +40,6 @@ spec:
               value: "/var/lib/shop/logs"
             - name: LOGDRIVE_NAME
               value: "shop"
-            - name: LOGDRIVE_FLUSH_ON_SIGNAL
-              value: "true"
           volumeMounts:
             - &state-mount
               name: state

@@ -31,9 +31,6 @@ spec:
           value: "512MiB"
         - name: LOGDRIVE_CLOSE_DEADLINE
           value: "20s"
-        # A run that is not closed has an unknown end if its successor is on another node.
-        - name: LOGDRIVE_FLUSH_ON_SIGNAL
-          value: "true"
       resources:
         limits:
           memory: 1Gi

@@ -362,6 +362,10 @@ def _expect_request_ids() -> None:
     pass
 
 
+def _update_stand_in() -> None:
+    pass
+
+
 def _end_at_exit() -> None:
     pass
 

@@ -10,8 +10,8 @@ use crate::record::redact::Detectors;
 
 const NO_NAME: &str = "the client has no name; add name=SERVICE to the URL, so that the next run \
     finds its backlog. Spring Boot and `logdrive run` supply one themselves";
-const NO_PRESET: &str = "no preset is set; add preset=production to the URL, which names the \
-    service in each record, masks secrets, and delivers at SIGTERM";
+const NO_PRESET: &str = "no preset is set; add preset=production to the URL, which masks \
+    common secrets";
 const NO_DETECTOR: &str = "secrets are not masked, because redact.detect overrides the preset; \
     add `secrets` to that option";
 const RAW_RINGS: &str = "the rings in state.dir hold values before they are masked, so keep \
