@@ -174,5 +174,6 @@ fn summary_includes_loss_reports() {
     let (_, instances) = summary.split_once("\"instances\":{\"").unwrap();
     let expect = format!("--expect={}:{}", &instances[..32], field(&summary, &instances[..32]));
     let (code, out) = run("verify", &[dir], &[&expect]);
-    assert_eq!(code, Some(0), "{}", String::from_utf8_lossy(&out));
+    let out = String::from_utf8(out).unwrap();
+    assert!(code == Some(1) && out.contains(" LOST") && !out.contains("NOT complete"), "{out}");
 }

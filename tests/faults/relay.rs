@@ -1,5 +1,5 @@
-//! Fault 43: a relay with `spool.sync=batch` loses its power, or its syncs fail. It must have every
-//! batch that it has acknowledged, and count each batch once.
+//! Fault 43: a relay loses its power, or its syncs fail. It must have every batch that it has
+//! acknowledged, and count each batch once.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -49,8 +49,9 @@ impl Relay {
 
     fn start_as(&self, command: Command, dir: &Path) -> ReceiverProcess {
         let Self { next_hop, acknowledge, store } = self;
-        let options = format!("spool.sync=batch&spool.store={store}&backoff.max=200ms");
-        let url = format!("receivers://{next_hop}?{options}");
+        // With `stored`, it is the default.
+        let sync = if *acknowledge == "stored" { "" } else { "&spool.sync=batch" };
+        let url = format!("receivers://{next_hop}?spool.store={store}&backoff.max=200ms{sync}");
         let arguments = ["--forward", &url, "--forward-ack", acknowledge];
         ReceiverProcess::start_as(command, reserved_address(), dir, &arguments)
     }

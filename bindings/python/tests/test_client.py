@@ -307,8 +307,8 @@ def test_a_renewed_identity_is_another_instance(client, receiver):
 def test_the_first_refusal_of_each_reason_is_a_warning(client, receiver):
     with pytest.warns(RuntimeWarning) as said:
         for _ in range(3):
-            client.info("x" * 300_000)
-            client.log_keyed("info", "key", "x" * 300_000, user="ada")
+            client.info(bytes(300_000))
+            client.log_keyed("info", "key", bytes(300_000), user="ada")
         client.close()
         client.stream("other").info("too late")
     texts = [str(warning.message) for warning in said]
@@ -322,7 +322,7 @@ def test_where_warnings_are_errors_a_refusal_is_still_no_exception(client, monke
     monkeypatch.setattr(sys, "unraisablehook", lambda raised: seen.append(raised.exc_type))
     with warnings.catch_warnings():
         warnings.simplefilter("error")
-        assert client.info("x" * 300_000) is False
+        assert client.info(bytes(300_000)) is False
     assert seen == [logdrive.DeliveryWarning]
 
 

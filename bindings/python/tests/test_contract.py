@@ -119,7 +119,7 @@ def test_a_full_stderr_does_not_block_the_application(programs, down):
         os.write(pipe, bytes(fcntl.fcntl(pipe, fcntl.F_GETPIPE_SZ)))
         os.dup2(pipe, 2)
         log = logdrive.Client({down!r})
-        assert log.info("waits") and not log.info("x" * 300_000) and not log.close(0)
+        assert log.info("waits") and not log.info(bytes(300_000)) and not log.close(0)
     """
     programs.run(source)
 
@@ -155,7 +155,7 @@ def test_a_handlers_flush_does_not_hide_a_loss_from_the_application(rejecting):
 @pytest.mark.parametrize("is_enabled", [True, False])
 def test_the_warnings_option_covers_refused_calls(tmp_path, recwarn, is_enabled):
     with logdrive.Client(f"file://{tmp_path}/app.log", warnings=is_enabled) as log:
-        assert log.info("x" * 400_000) is False
+        assert log.info(bytes(400_000)) is False
     assert any(it.category is logdrive.DeliveryWarning for it in recwarn) is is_enabled
 
 

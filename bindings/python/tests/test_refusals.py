@@ -68,5 +68,5 @@ def test_a_flush_reports_the_refusals_of_a_handler_that_shares_its_client(receiv
 
 def test_a_direct_call_reports_its_refusal_itself(receiver):
     with logdrive.Client(receiver.url(), warnings=False) as client:
-        assert client.info("x" * 400_000) is False
+        assert client.info(bytes(400_000)) is False
         assert client.flush(PATIENCE_SECONDS) is True

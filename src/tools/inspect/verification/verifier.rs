@@ -371,7 +371,7 @@ impl<'a> Verifier<'a> {
         // The watermarks of a run that is not overdue yet will show whether it is running.
         let due_ms = tally.now_ms() - SILENCE_MS_MAX;
         // A run that has just been killed must not pass because its clock was a little ahead.
-        let running_ms = extent.began_ms + TOLERANCE_MS;
+        let running_ms = extent.began_ms.saturating_add(TOLERANCE_MS);
         let scope = Scope {
             period,
             running_ms: if status.store.has_watermarks() { running_ms } else { i64::MAX },

@@ -18,8 +18,7 @@ const WHY_RINGS_LOST: &str = "Its rings were lost or damaged, as in a reboot or 
     and with them any last records. The same is said if its `logdrive run` was killed.";
 const IF_GONE: &str =
     "If the host or its spool is gone, the run is listed until --forget-silent has passed.";
-const PREVENTION: &str =
-    "To prevent this in a container, put state.dir on a volume.";
+const PREVENTION: &str = "To prevent this in a container, put state.dir on a volume.";
 const WHY_UNREPORTED: &str = "Kafka is not told when the run ends or is idle, so a loss after its \
     last record leaves no gap. Set watermarks.topic for the client and for verify, and let the \
     client write to it.";

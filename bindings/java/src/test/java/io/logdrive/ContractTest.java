@@ -167,7 +167,7 @@ class ContractTest {
         try (Client client = Logdrive.open(receiver.url())) {
           clients.add(0, client);
           client.logger().info("fits");
-          client.logger().info("x".repeat(300_000));
+          client.logger().log(Severity.INFO, new byte[300_000]);
           assertEquals("OK, dropped 0, refused 1", client.flushChecked(TIMEOUT).toString());
           assertTrue(client.flushChecked(TIMEOUT).isComplete());
           assertEquals(round, registry.get("logdrive.records.refused").functionCounter().count());
