@@ -20,6 +20,7 @@ use std::path::Path;
 
 use zeroize::Zeroizing;
 
+use crate::config::choices::SaslMechanism;
 use crate::config::destination::Destination;
 use crate::config::headers::{HeaderTemplate, SecretSource, is_credential};
 use crate::config::percent::decode;
@@ -175,7 +176,8 @@ fn header_part(header: &HeaderTemplate) -> Option<Part> {
 
 fn sasl_part(settings: &Settings) -> Option<Part> {
     let sasl = &settings.sasl;
-    if !sasl.mechanism.has_secret() || sasl.token_url.is_some() {
+    let has_secret = !matches!(sasl.mechanism, SaslMechanism::None | SaslMechanism::Gssapi);
+    if !has_secret || sasl.token_url.is_some() {
         return None;
     }
     if let Some(user) = &sasl.username {
