@@ -12,7 +12,9 @@ use crate::sys::fs::file;
 /// Returns the command that sends the orphans of `name` to their own destinations. `root` is their
 /// spool root, unless the command finds that by itself.
 pub(crate) fn drain(root: Option<&Path>, name: &str) -> String {
-    match root.filter(|root| *root != slots::default_root()) {
+    let is_default =
+        |root: &Path| root == slots::default_root() || root == slots::pointers::own_dir();
+    match root.filter(|root| !is_default(root)) {
         Some(root) => drain_in(root, name),
         None => format!("logdrive drain {}", shell::flag("--name", name)),
     }
@@ -114,7 +116,7 @@ pub(crate) fn lost_rings_sent_to(lost: &[&FoundSlot], to: Option<&Destination>) 
     }
     Some(format!(
         "the shared memory of {runs} of {service} is gone, as after a reboot, so records that were \
-         not in the spool yet are lost; in a container, state.dir prevents that; {check}"
+         not in the spool yet are lost; state.dir on a disk prevents that; {check}"
     ))
 }
 
