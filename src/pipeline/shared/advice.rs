@@ -102,7 +102,7 @@ pub(crate) fn lost_rings_sent_to(lost: &[&FoundSlot], to: Option<&Destination>) 
             .to_owned()
     } else if were_for_receivers {
         let name = shell::flag("--name", service);
-        format!("to check, run `logdrive verify --strict {name} DIR` on the receivers' directories")
+        format!("to check, run `logdrive verify {name} DIR` on the receivers' directories")
     } else {
         "their number is unknown".to_owned()
     };
