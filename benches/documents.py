@@ -122,7 +122,7 @@ def start(name: str, index: str, file: pathlib.Path, work: pathlib.Path) -> subp
     environment = dict(os.environ)
     if name == "logdrive":
         url = f"elasticsearch://127.0.0.1:{PORT},127.0.0.1:{DEAD_PORT}/{index}"
-        command = [str(BINARY), "sidecar", "--to", url, "--tail", str(file), "--start", "beginning"]
+        command = [str(BINARY), "sidecar", "--to", url, "--tail", str(file)]
         command += ["--spool", str(work / "spool")]
     else:
         root = PEERS / "rsyslog-elasticsearch/usr/lib/x86_64-linux-gnu"

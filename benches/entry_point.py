@@ -37,13 +37,13 @@ SHORT_JOBS = 40
 
 def command_of(name: str, file: Path, port: int) -> list[str]:
     to = f"--to=otlp://127.0.0.1:{port}/app?name=bench&ring.dir={file.parent}/rings"
-    tail = [f"--tail={file}", "--start=beginning", f"--spool={file.parent}/spool"]
+    tail = [f"--tail={file}", f"--spool={file.parent}/spool"]
     return {
         "cat": ["cat"],
         "ship": [LOGDRIVE, "ship", to],
         "run": [LOGDRIVE, "run", to, "--", "cat"],
         "run-text": [LOGDRIVE, "run", to, "--records=lines", "--parse=text", "--", "cat"],
-        "sidecar": [LOGDRIVE, "sidecar", to, *tail, "--records=traces", "--parse=json", "--set=record.origin=true"],
+        "sidecar": [LOGDRIVE, "sidecar", to, *tail, "--parse=json", "--set=record.origin=true"],
         "collector": [str(COLLECTOR), *otlp.arguments_of("collector", "plain", file, port)],
     }[name]
 

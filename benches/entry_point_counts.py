@@ -73,7 +73,7 @@ def run_command(binary: str, work: Path, lines: int) -> Iterator[list[str]]:
             assert receiver.stdout
             address = receiver.stdout.readline().split()[-1]
             url = f"receivers://{address}/app?name=counts&ring.dir={work}/rings&{STEADY}"
-            yield [binary, "run", f"--to={url}", "--parse=auto", "--flush-timeout=1m", "--", "cat"]
+            yield [binary, "run", f"--to={url}", "--flush-timeout=1m", "--", "cat"]
         finally:
             receiver.terminate()
 

@@ -79,7 +79,7 @@ def command(name: str, file: pathlib.Path, work: pathlib.Path) -> tuple[list[str
     """What starts it, and what its environment has more."""
     if name in ("logdrive", "json"):
         url = f"kafka://{ADDRESS}/app"
-        return [str(BINARY), "sidecar", "--to", url, "--tail", str(file), "--start", "beginning",
+        return [str(BINARY), "sidecar", "--to", url, "--tail", str(file),
                 "--spool", str(work / "spool"), "--parse", "json" if name == "json" else "text"], {}  # fmt: skip
     if name == "rsyslog":
         root = PEERS / "rsyslog-kafka/usr/lib/x86_64-linux-gnu"

@@ -90,7 +90,7 @@ def count_records(body: bytes) -> int:
 
 def arguments_of(name: str, case: str, file: Path, port: int) -> list[str]:
     if name == "logdrive":
-        source = ["--tail", str(file), "--start", "beginning", "--parse", "json" if case == "json" else "text"]
+        source = ["--tail", str(file), "--parse", "json" if case == "json" else "text"]
         return ["sidecar", "--to", f"otlp://127.0.0.1:{port}/app", "--spool", "spool", *source]
     receiver = {
         "include": [str(file)],

@@ -117,7 +117,7 @@ def store(path: Path, directories: list[Path], work: Path) -> None:
     with contextlib.ExitStack() as stack:
         addresses = ",".join(stack.enter_context(receiver(directory)) for directory in directories)
         command = [BINARY, "sidecar", "--to", f"receivers://{addresses}/app?ring.dir={work}/rings&close.deadline=10m"]
-        command += ["--spool", str(work / "spool"), "--tail", str(path), "--start", "beginning"]
+        command += ["--spool", str(work / "spool"), "--tail", str(path)]
         with subprocess.Popen([*command, "--parse", "json", "--drain-on-exit"], stderr=subprocess.DEVNULL) as sidecar:
             try:
                 wait_until(lambda: any(map(segments, directories)))

@@ -49,7 +49,7 @@ def instructions(program: Path, back_end: str, case: Case, events: int) -> Count
         directory = Path(name)
         place = f"{directory}/log"
         if back_end == "logdrive":
-            options = "&format=json&json.types=true" if case.is_json else ""
+            options = "&format=json" if case.is_json else ""
             place = f"file://{place}?name=counts&ring.dir={directory}/ring&{STEADY}{options}"
         valgrind = ["valgrind", "-q", "--tool=callgrind", "--separate-threads=yes"]
         output = f"--callgrind-out-file={directory}/out"

@@ -77,7 +77,7 @@ def ship(lines: int, binary: str, collector: Collector) -> int:
         file = Path(work) / "access.log"
         file.write_text("".join(map(access_line, range(lines))))
         url = f"otlp://127.0.0.1:{collector.server_port}/app?name=wire&ring.dir={work}/ring"
-        source = ["--tail", str(file), "--start", "beginning", "--parse", "text"]
+        source = ["--tail", str(file), "--parse", "text"]
         command = [binary, "sidecar", "--to", url, "--spool", f"{work}/spool", *source]
         with subprocess.Popen(command, stderr=subprocess.DEVNULL) as sidecar:
             try:

@@ -24,8 +24,7 @@
 /// or, for an unsigned number, `{:08x}`. Otherwise, a message of more than 1,024 bytes allocates.
 ///
 /// Typed outputs also get the file, the line and named arguments such as `{id}`. With `{id:?}`,
-/// that applies only to numbers, booleans and strings. Names such as `{host}` are aliases of
-/// standard fields, unless `aliases=false`.
+/// that applies only to numbers, booleans and strings.
 ///
 /// # Errors
 ///

@@ -18,6 +18,10 @@ pub(crate) enum ClientKind<'a> {
     Run,
     /// Any other client of a subcommand. It passes on the records of other programs.
     Command,
+    /// That of a command whose input is all from this host.
+    LocalInput,
+    /// That of a command whose input is all from this host, and from the service in its `name`.
+    NamedInput,
     /// That of a sidecar that syncs its spool, and has no input from the network.
     DurableSidecar,
     /// That of a sidecar on this Kubernetes node.
@@ -28,6 +32,23 @@ pub(crate) enum ClientKind<'a> {
     Drain { service: &'a str, key: Option<&'a str> },
     /// The one with which `logdrive doctor` runs its check.
     Doctor,
+}
+
+/// How much of its records' origin a client knows, and so adds unless `record.origin` is set.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum KnownOrigin {
+    Nothing,
+    Host,
+    /// Also the service, if the client has a `name`.
+    Name,
+    /// Also the service, which is the process's entry point if the client has no `name`.
+    Program,
+}
+
+impl KnownOrigin {
+    pub(crate) fn has_service(self) -> bool {
+        matches!(self, Self::Name | Self::Program)
+    }
 }
 
 /// What a client does because of its kind.
@@ -74,6 +95,8 @@ pub struct Behaviour {
     pub(crate) reported_service: Option<String>,
     /// The host that it reports, in place of its own.
     pub(crate) reported_host: Option<String>,
+    /// What it can say of the service and host that its records come from.
+    pub(crate) known_origin: KnownOrigin,
 
     /// Whether our signal handler is also installed for SIGSEGV, SIGILL and SIGFPE.
     pub(crate) handles_faults: bool,
@@ -107,6 +130,7 @@ impl Default for Behaviour {
             is_hidden_from_tools: false,
             reported_service: None,
             reported_host: None,
+            known_origin: KnownOrigin::Program,
 
             handles_faults: true,
             expects_calls_from_signal_handlers: true,
@@ -116,7 +140,7 @@ impl Default for Behaviour {
 }
 
 impl Behaviour {
-    /// Applies the row of `kind`. That of `Command` must come before that of `Temporary`.
+    /// Applies the row of `kind`. That of `Command` must come before those of other commands.
     pub(crate) fn adapt_to(&mut self, kind: ClientKind<'_>) {
         match kind {
             ClientKind::SynchronousAdapter => self.flushes_files_at_error = true,
@@ -142,7 +166,10 @@ impl Behaviour {
                 self.prints_topic_warning = true;
                 // `drain` may have nothing else to deliver.
                 self.awaits_connection_for_ends = true;
+                self.known_origin = KnownOrigin::Nothing;
             }
+            ClientKind::LocalInput => self.known_origin = KnownOrigin::Host,
+            ClientKind::NamedInput => self.known_origin = KnownOrigin::Name,
             ClientKind::DurableSidecar => self.rereads_input = true,
             ClientKind::NodeSidecar { node } => self.reported_host = Some(node.to_owned()),
             ClientKind::Temporary => {
@@ -152,6 +179,8 @@ impl Behaviour {
                 self.leaves_traces = false;
                 self.may_rotate_on_open = false;
                 self.prints_topic_warning = false;
+                // Its own records are reports on the service whose name it has.
+                self.known_origin = KnownOrigin::Name;
             }
             ClientKind::Drain { service, key } => {
                 self.reported_service = Some(service.to_owned());

@@ -1,11 +1,14 @@
 //! The attributes that every record gets besides those of the `attributes` option.
 
-use crate::config::accepted;
+use crate::config::behaviour::KnownOrigin;
 use crate::config::choices::Format;
+use crate::config::option::IsSet;
 use crate::config::settings::Settings;
-use crate::config::table::BatchSettings;
+use crate::config::table::{BatchSettings, Groups};
+use crate::config::{Config, accepted, entry_point};
 use crate::outputs::transport::host;
 use crate::primitives::names::{HOST_NAME, SERVICE_NAME};
+use crate::record::alias::FullNames;
 
 /// Why [`try_add`] fails.
 pub(super) const OVER_LIMITS: &str = "it exceeds the limits of the `attributes` option";
@@ -26,19 +29,57 @@ pub(super) fn try_add(batch: &mut BatchSettings, name: &str, value: &str) -> boo
     fits
 }
 
-/// Adds the attributes of `record.origin`. `service` is the client's `name`, if it has one.
-/// Returns a warning for each that it cannot add.
-pub(super) fn add_origin(settings: &mut Settings, service: Option<&str>) -> Vec<String> {
-    let Settings { batch, client, target, .. } = settings;
-    let host = client.behaviour.reported_host.clone().or_else(host::own_name);
-    let renames_aliases =
-        target.scheme.makes_documents || matches!(batch.format, Format::Otel | Format::Ecs);
+/// Returns how much of the origin the records of `config` get.
+pub(super) fn origin(config: &Config) -> KnownOrigin {
+    let Groups { client, batch, local, .. } = &config.groups;
+    let known = client.behaviour.known_origin;
+    let IsSet(is_set) = batch.is_record_origin_set;
 
-    let mut warnings = Vec::new();
-    for (name, default, cause_if_missing) in [
-        (SERVICE_NAME, service, "the client has no name; set `name`"),
-        (HOST_NAME, host.as_deref(), "the host has no name; set it in `attributes`"),
-    ] {
+    let is_wanted = match (&local.place, batch.format) {
+        (None, _) => true,
+        // An inherited option would clutter the console beside a server.
+        (Some(_), Format::Text) => config.sources.contains_key("record.origin"),
+        // The documents of `run` are usually for a collector.
+        (Some(_), Format::Json | Format::Otel | Format::Ecs) => {
+            is_set || client.behaviour.reads_pipes
+        }
+    };
+    match known {
+        _ if !is_wanted || !batch.record_origin => KnownOrigin::Nothing,
+        KnownOrigin::Nothing | KnownOrigin::Host if is_set => KnownOrigin::Name,
+        _ => known,
+    }
+}
+
+/// Adds the attributes of `origin`, and warns of those that do not fit. `name` is the client's, if
+/// it has one. `topic` is the one that was given, if any.
+pub(super) fn add_origin(
+    settings: &mut Settings,
+    origin: KnownOrigin,
+    name: Option<&str>,
+    topic: Option<&str>,
+) {
+    // It is set if the `name` is only the default of `run`.
+    let program_of_run = settings.batch.program.take();
+    let name = name.filter(|_| program_of_run.is_none());
+    let renames_aliases = settings.full_names() == FullNames::Instead;
+    let Settings { batch, client, target, .. } = settings;
+
+    batch.record_origin = origin != KnownOrigin::Nothing;
+    if !batch.record_origin {
+        return;
+    }
+    if origin == KnownOrigin::Program && name.is_none() {
+        batch.program = program_of_run.or_else(|| entry_point::name(entry_point::own()?));
+    }
+
+    // OTLP sends the topic as the service, and the user's choice is better than a file name.
+    let is_topic_service = target.scheme.is_open_telemetry() && topic.is_some();
+    let program = batch.program.clone().filter(|_| !is_topic_service);
+    let service = name.filter(|_| origin.has_service()).or(program.as_deref());
+    let host = client.behaviour.reported_host.clone().or_else(host::own_name);
+
+    for (name, default) in [(SERVICE_NAME, service), (HOST_NAME, host.as_deref())] {
         let given = find(batch, name);
         if given.is_some_and(|(own, _)| own == name || renames_aliases) {
             continue;
@@ -46,20 +87,18 @@ pub(super) fn add_origin(settings: &mut Settings, service: Option<&str>) -> Vec<
 
         // The value of an alias is repeated, so that consumers need to know only one name.
         let value = given.map(|(_, value)| value).or(default).map(str::to_owned);
-        let cause = match value.map(|value| try_add(batch, name, &value)) {
-            Some(true) => continue,
-            Some(false) => OVER_LIMITS,
-            None => cause_if_missing,
-        };
-        warnings.push(format!("record.origin cannot add `{name}`: {cause}"));
+        if value.is_some_and(|value| !try_add(batch, name, &value)) {
+            client
+                .config_warnings
+                .push(format!("record.origin cannot add `{name}`: {OVER_LIMITS}"));
+        }
     }
-    warnings
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::{ClientKind, Config, writer_settings};
+    use crate::config::{ClientKind, writer_settings};
 
     fn settings(url: &str, variables: &[(&str, &str)]) -> Settings {
         let mut config = Config::from_url(url).unwrap();
@@ -81,9 +120,49 @@ mod tests {
             ("attributes=service:a", "service=a service.name=a host.name=web1"),
             ("attributes=service:a&format=ecs", "service=a host.name=web1"),
         ] {
-            let url = format!("kafka://b/t?name=shop&record.origin=true&{options}");
+            let url = format!("kafka://b/t?name=shop&{options}");
             assert_eq!(attributes(&settings(&url, &[])), expected, "{options}");
         }
+    }
+
+    #[test]
+    fn only_records_for_a_server_have_an_origin_by_default() {
+        let origin = "service.name=shop host.name=web1";
+        for (url, expected) in [
+            ("kafka://b/t?name=shop", origin),
+            ("kafka://b/t?name=shop&record.origin=false", ""),
+            ("stdout://?name=shop", ""),
+            ("stdout://?name=shop&format=json", ""),
+            ("stdout://?name=shop&format=json&record.origin=true", origin),
+            ("stdout://?name=shop&destination.k=kafka://b/t", origin),
+            ("kafka://b/t?name=shop&destination.o=stdout://?format=json", ""),
+        ] {
+            let client = settings(url, &[]);
+            assert_eq!(attributes(client.all_destinations().last().unwrap()), expected, "{url}");
+        }
+    }
+
+    #[test]
+    fn a_command_adds_only_what_it_knows_of_its_input() {
+        for (kind, options, expected) in [
+            (ClientKind::Command, "", ""),
+            (ClientKind::LocalInput, "", "host.name=web1"),
+            (ClientKind::NamedInput, "", "service.name=agent host.name=web1"),
+            (ClientKind::Command, "&record.origin=true", "service.name=agent host.name=web1"),
+        ] {
+            let mut config = Config::from_url(&format!("kafka://b/t?name=agent{options}")).unwrap();
+            config.adapt_to(ClientKind::NodeSidecar { node: "web1" });
+            config.adapt_to(kind);
+            assert_eq!(attributes(&config.settings().unwrap()), expected);
+        }
+    }
+
+    #[test]
+    fn the_program_is_the_service_of_a_client_without_a_name() {
+        let program = entry_point::name(entry_point::own().unwrap()).unwrap();
+        let found = settings("kafka://b/t", &[]);
+        assert_eq!(attributes(&found), format!("service.name={program} host.name=web1"));
+        assert_eq!((found.client.name.as_str(), found.batch.program), ("default", Some(program)));
     }
 
     #[test]
@@ -97,18 +176,15 @@ mod tests {
 
     #[test]
     fn an_attribute_that_cannot_be_added_causes_a_warning() {
-        let long = format!("name=shop&attributes=a:{}", "x".repeat(490));
-        for (options, cause) in [("format=text", "set `name`"), (&long, OVER_LIMITS)] {
-            let found = settings(&format!("kafka://b/t?record.origin=true&{options}"), &[]);
-            let warnings = found.client.config_warnings;
-            assert!(matches!(&warnings[..], [only] if only.ends_with(cause)), "{warnings:?}");
-        }
+        let url = format!("kafka://b/t?name=shop&attributes=a:{}", "x".repeat(490));
+        let warnings = settings(&url, &[]).client.config_warnings;
+        assert!(matches!(&warnings[..], [only] if only.ends_with(OVER_LIMITS)), "{warnings:?}");
     }
 
     #[test]
     fn recovered_records_have_the_origin_only_if_their_writer_had() {
-        let with = settings("kafka://b/t?name=shop&record.origin=true", &[]);
-        let without = settings("kafka://b/t?name=shop", &[]);
+        let with = settings("kafka://b/t", &[]);
+        let without = settings("kafka://b/t?record.origin=false", &[]);
         assert_ne!(attributes(&with), attributes(&without));
         for (writer, reader) in [(&with, &without), (&without, &with)] {
             let applied = writer_settings::apply(&writer_settings::encode(writer), reader);
@@ -123,12 +199,13 @@ mod tests {
             ("otlp://h?name=shop", "", "shop"),
             ("https://h/v1/logs?name=shop", "", "shop"),
             ("stdout://?name=shop&destination.o=otlp://h", "", "shop"),
-            ("stdout://?destination.o=otlp://h", "", "unknown_service"),
+            ("otlp://h?record.origin=false", "", "unknown_service"),
+            ("otlp://h/logs", "", "logs"),
             ("otlp://h?name=shop", "cart", "cart"),
             ("otlp://h?name=shop&attributes=service:cart", "", "cart"),
-            ("otlp://h/logs?name=shop", "", "logs"),
-            ("otlp://h/logs?name=shop&record.origin=true", "", "shop"),
-            ("otlp://h?name=shop&record.origin=true", "cart", "cart"),
+            ("otlp://h/logs?name=shop", "", "shop"),
+            ("otlp://h/logs?name=shop&record.origin=false", "", "logs"),
+            ("otlp://h?name=shop&record.origin=false", "cart", "cart"),
         ] {
             let client = settings(url, &[("OTEL_SERVICE_NAME", variable)]);
             let otlp = client.all_destinations().last().unwrap();

@@ -41,6 +41,9 @@ pub(crate) fn encode(settings: &Settings) -> String {
     if batch.record_origin {
         push("record.origin", "true");
     }
+    if let Some(program) = &batch.program {
+        push("program", program);
+    }
     if let Some(format) = batch.documents {
         push("documents", format.name());
     }
@@ -63,6 +66,11 @@ pub(crate) fn service(line: &str) -> Option<String> {
     pairs(line).find(|(name, _)| name == "service").map(|(_, service)| service)
 }
 
+/// Returns the program that has named the writer's service, if it had no `name`.
+pub(crate) fn program(line: &str) -> Option<String> {
+    pairs(line).find(|(name, _)| name == "program").map(|(_, program)| program)
+}
+
 /// Returns the worker number in `line`, if its output needs one.
 pub(crate) fn worker(line: &str) -> Option<u32> {
     line.split_once(WORKER_PREFIX)?.1.split('&').next()?.parse().ok()
@@ -77,9 +85,7 @@ pub(crate) fn with_worker(line: &str, worker: u32) -> String {
 /// Returns `own` with the settings in `line`. Unknown names and invalid values are skipped.
 pub(crate) fn apply(line: &str, own: &Settings) -> Settings {
     let mut settings = own.clone();
-    settings.batch.resource.clear();
-    settings.batch.json_types = false;
-    settings.batch.record_origin = false;
+    clear_omitted(&mut settings.batch);
     for (name, value) in pairs(line) {
         let text = Some(value.clone()).filter(|value| !value.is_empty());
         match name.as_str() {
@@ -113,10 +119,20 @@ pub(crate) fn is_of_local_output(line: &str) -> bool {
 /// Returns the style of the writer's documents, if its output built them when it sent.
 pub(crate) fn document_style(line: &str) -> Option<Style> {
     let mut batch = BatchSettings::default();
+    clear_omitted(&mut batch);
     for (name, value) in pairs(line) {
         set(&mut batch, &name, value);
     }
     batch.documents.map(|_| batch.document_style())
+}
+
+/// Gives the settings that a line may omit the values that their absence stands for. Those are not
+/// the defaults of the options.
+fn clear_omitted(batch: &mut BatchSettings) {
+    batch.resource.clear();
+    batch.json_types = false;
+    batch.record_origin = false;
+    batch.program = None;
 }
 
 fn pairs(line: &str) -> impl Iterator<Item = (String, String)> {
@@ -134,6 +150,7 @@ fn set(batch: &mut BatchSettings, name: &str, value: String) {
         "record.origin" => batch.record_origin = value == "true",
         "aliases" => batch.aliases = value == "true",
         "attributes" => batch.attributes = Some(value).filter(|value| !value.is_empty()),
+        "program" => batch.program = Some(value),
         "documents" => batch.documents = Format::parse(&value, &Kind::Flag),
         _ => {
             if let Some(name) = name.strip_prefix("resource.") {
@@ -186,19 +203,31 @@ mod tests {
 
     #[test]
     fn recovered_json_has_types_only_if_its_writer_had() {
-        let typed = settings("stdout://?format=json&json.types=true");
-        let strings = settings("stdout://?format=json");
+        let typed = settings("stdout://?format=json");
+        let strings = settings("stdout://?format=json&json.types=false");
         assert!(apply(&encode(&typed), &strings).sends_types());
         assert!(!apply(&encode(&strings), &typed).sends_types());
+    }
+
+    #[test]
+    fn an_omitted_setting_is_off_whatever_its_default() {
+        let line = "format=json&passthrough=false&aliases=true&timestamps=ms&template=none\
+            &attributes=&documents=ecs";
+        let batch = apply(line, &settings("kafka://b/t")).batch;
+        assert!(batch.aliases && !batch.json_types && !batch.record_origin);
+        assert_eq!((batch.common_attributes().count(), &batch.program), (0, &None));
+
+        let style = document_style(line).unwrap();
+        assert!(style.aliases && !style.json_types && !style.keeps_host);
     }
 
     #[test]
     fn golden_line_replaces_the_settings_of_the_reader() {
         let mut writer = settings("stdout://?layout={time:%H} {message}&attributes=version:2.0");
         writer.batch.resource.push(("a=b".to_owned(), "é&\n".to_owned()));
-        let line = "format=text&passthrough=false&aliases=true&timestamps=ms&template=none\
-            &attributes=version:2.0&resource.a%3Db=%C3%A9%26%0A&layout={time:%25H}%20{message}\
-            &time_zone=";
+        let line = "format=text&passthrough=false&aliases=false&timestamps=ms&template=none\
+            &attributes=version:2.0&resource.a%3Db=%C3%A9%26%0A&json.types=true\
+            &layout={time:%25H}%20{message}&time_zone=";
         assert_eq!(encode(&writer), line);
         let reader = settings("stdout://?format=ecs&attributes=version:1.9&timestamps=ns");
         let applied = apply(&format!("{line}&later=1&format=later"), &reader);

@@ -43,8 +43,35 @@ impl Known {
     }
 }
 
+/// Whether a source that knows a record's host or service passes it as `host.name` or
+/// `service.name`, which outputs recognize, or under the short name that a line of text shows.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum FullNames {
+    Never,
+    /// The output keeps names as they are, and its consumers may know either.
+    Beside,
+    /// The output has a field for it.
+    Instead,
+}
+
+#[cfg(feature = "cli")]
+impl FullNames {
+    /// Returns the names under which to pass a source's attribute `name`. `has` says whether the
+    /// record has another attribute of some name.
+    pub(crate) fn of(self, name: &str, has: impl Fn(&str) -> bool) -> impl Iterator<Item = &str> {
+        let full = match name {
+            "host" => Some(crate::primitives::names::HOST_NAME),
+            "service" => Some(crate::primitives::names::SERVICE_NAME),
+            _ => None,
+        };
+        let full = full.filter(|full| self != Self::Never && !has(full));
+        let short = (full.is_none() || self == Self::Beside).then_some(name);
+        short.into_iter().chain(full)
+    }
+}
+
 /// Alternative names for the logger, service and host attributes that applications also use for
-/// other things. With the option `aliases=false`, they are ordinary attribute names.
+/// other things. In a record, they are ordinary attribute names unless `aliases=true`.
 const AMBIGUOUS: [&[u8]; 3] = [b"target", b"service", b"host"];
 
 pub(crate) const KNOWN: &[Known] = &[

@@ -26,7 +26,7 @@ impl Store {
     fn of_services(scheme: &str) -> Self {
         let store = Self::new();
         for (name, text) in [("shop", "GET /health"), ("payments", "paid"), ("mail", "sent")] {
-            let options = format!("name={name}&record.origin=true");
+            let options = format!("name={name}");
             store.log(scheme, &options, text, &[("user", name.as_bytes())]);
         }
         store
@@ -160,7 +160,7 @@ fn a_terminal_gets_the_type_and_the_message_that_a_trace_lacks() {
 #[test]
 fn matches_are_highlighted_unless_colours_are_off() {
     let store = Store::new();
-    store.log("receivers", "", "a.b failed\nKeyError: aXb", &[]);
+    store.log("receivers", "record.origin=false", "a.b failed\nKeyError: aXb", &[]);
     let arguments = ["--search", "^keyerror", "-i", "--grep", "a.b"];
 
     let shown = on_terminal(store.cat(&arguments));
@@ -191,7 +191,7 @@ fn a_record_can_neither_forge_another_nor_control_the_terminal() {
 fn a_terminal_gets_the_origin_once() {
     for scheme in ["receivers", "kafka"] {
         let store = Store::new();
-        store.log(scheme, "name=payments&record.origin=true", "paid", &[]);
+        store.log(scheme, "name=payments", "paid", &[]);
         for arguments in [&["--origin"][..], &[]] {
             let shown = on_terminal(store.cat(arguments));
             assert_eq!(shown.matches("payments").count(), 1, "{scheme}: {shown}");
@@ -234,7 +234,7 @@ fn record_origin_is_advised_only_if_a_record_in_kafka_lacks_it() {
     };
     assert!(search().ends_with("names: mail, payments, shop\n"));
 
-    store.log("kafka", "name=cart", "added", &[]);
+    store.log("kafka", "name=cart&record.origin=false", "added", &[]);
 
-    assert!(search().contains("shop; clients tell Kafka their name"));
+    assert!(search().contains("shop; a record in Kafka has a name"));
 }

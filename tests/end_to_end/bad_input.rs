@@ -165,7 +165,7 @@ fn consumer_sees_all_record_fields() {
         client.close(wait::TIMEOUT).unwrap();
     };
     let dirs = [env.receiver_dir(0)];
-    log("topic=text");
+    log("topic=text&record.origin=false");
     let text = String::from_utf8(cat(&dirs, &["--topic", "text", "--format", "json"])).unwrap();
     let [first, second] = text.lines().collect::<Vec<_>>()[..] else { panic!("{text}") };
     for part in [
@@ -186,7 +186,7 @@ fn consumer_sees_all_record_fields() {
     let nanoseconds = number_after(&nanos, "\"time_ns\":\"");
     assert_eq!(nanoseconds / 1_000_000, milliseconds, "{nanos}");
 
-    log("topic=objects&format=json");
+    log("topic=objects&format=json&json.types=false&record.origin=false");
     let objects = String::from_utf8(cat(&dirs, &["--topic", "objects"])).unwrap();
     let tail = "\"severity\":\"ERROR\",\"message\":\"line\\r\\n\u{20ac}\",\
         \"user\":\"\\\"me\\\"\",\"raw\":\"\u{fffd}\"}";
@@ -201,7 +201,7 @@ fn attribute_may_be_named_severity() {
     client.log_with(Severity::Warn, "x", &[("severity", b"mine")]).unwrap();
     client.close(wait::TIMEOUT).unwrap();
     let text = String::from_utf8(cat(&[env.receiver_dir(0)], &["--format", "json"])).unwrap();
-    let expected = "\"severity\":\"WARN\",\"attributes\":{\"severity\":\"mine\"}";
+    let expected = "\"severity\":\"WARN\",\"attributes\":{\"severity\":\"mine\",";
     assert!(text.contains(expected), "{text}");
 }
 

@@ -134,7 +134,11 @@ fn the_spool_of_a_removed_destination_is_reported_and_drained_only_by_name() {
     assert_eq!(lines(&env, "drained"), [""; 0]);
     let arguments = ["--to", &to, "--set", &rings, "--name", "shop-audit"];
     assert_eq!(test_env::run("drain", &dirs, &arguments).0, Some(0));
-    assert_eq!(lines(&env, "drained"), ["INFO paid pin=[REDACTED]"]);
+    let [drained] = &lines(&env, "drained")[..] else { panic!("expected one line") };
+    assert!(
+        drained.starts_with("INFO paid pin=[REDACTED] service.name=shop host.name="),
+        "{drained}"
+    );
     assert_eq!(lines(&env, "main"), ["INFO paid pin=1"]);
 }
 

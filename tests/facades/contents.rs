@@ -65,6 +65,31 @@ fn values_keep_their_types_in_otel_format() {
     }
 }
 
+#[test]
+fn a_document_has_the_target_as_its_logger_and_no_field_replaces_its_origin() {
+    let lines = logged_with("format=ecs&name=shop", |client| {
+        let subscriber = tracing_subscriber::registry().with(facade::tracing::layer(client));
+        tracing::subscriber::with_default(subscriber, || {
+            tracing::warn!(target: "db", host = "db-7", service = "payments", target = "/", "slow");
+        });
+        let values = [("host", "db-7"), ("service", "payments"), ("target", "/")];
+        let mut record = log::Record::builder();
+        record.target("db").key_values(&values).level(log::Level::Warn);
+        facade::log::Bridge::new(client).log(&record.build());
+    });
+
+    assert_eq!(lines.len(), 2);
+    for line in lines {
+        let record: serde_json::Value = serde_json::from_str(&line).unwrap();
+        let document = record["value"].as_str().unwrap();
+        assert_holds(document, &[r#""log.logger":"db""#, r#""service.name":"shop""#]);
+        assert_holds(
+            document,
+            &[r#""_host":"db-7""#, r#""_service":"payments""#, r#""target":"/""#],
+        );
+    }
+}
+
 fn assert_holds(line: &str, parts: &[&str]) {
     for part in parts {
         assert!(line.contains(part), "{part} in {line}");

@@ -72,6 +72,7 @@ fn render(record: &serde_json::Value) -> String {
     let mut fields = record["attributes"].as_object().unwrap().clone();
     fields.insert("severity".into(), record["severity"].clone());
     let mut take = |name: &str| fields.remove(name).map(|it| it.as_str().unwrap().to_owned());
+    assert!(take("service.name").is_some() && take("host.name").is_some(), "{record}");
     let span = take("span").map(|name| format!("{name}{{id={}}}: ", take("id").unwrap()));
     let [severity, thread, target, file, line] =
         ["severity", "thread", "target", "code.file.path", "code.line.number"]

@@ -123,7 +123,10 @@ fn facades_keep_nulls_bytes_and_wide_numbers() {
     };
     for (format, expected) in [
         ("format=otel", json!([["AQ==", 2, 3.0], [null, 2, 0.1], [null, 2, 3.0]])),
-        ("format=json", json!([["[01]", "2", "3.0"], ["", "2", "0.1"], ["None", "2", "3"]])),
+        (
+            "format=json&json.types=false",
+            json!([["[01]", "2", "3.0"], ["", "2", "0.1"], ["None", "2", "3"]]),
+        ),
     ] {
         let found = logged_with(format, log).into_iter().map(|line| {
             let it: Value =

@@ -96,7 +96,7 @@ fn each_of_two_layers_shows_the_spans_of_its_own_filter() {
 fn json_keeps_types_only_on_request() {
     let typed = r#""status":200,"ratio":0.5,"zip":"01","target":"t","span":"job","is_new":true"#;
     let strings = r#""status":"200","ratio":"0.5","zip":"01","target":"t","span":"job""#;
-    for (options, expected) in [("format=json&json.types=true", typed), ("format=json", strings)] {
+    for (options, expected) in [("format=json", typed), ("format=json&json.types=false", strings)] {
         let lines = logged_with(options, |client| {
             let _default = tracing::subscriber::set_default(registry().with(Layer::new(client)));
             let _job = info_span!("job", is_new = true).entered();

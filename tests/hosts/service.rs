@@ -92,7 +92,7 @@ fn console<S: Subscriber + for<'a> LookupSpan<'a>>() -> impl tracing_subscriber:
 }
 
 fn child(set_up: &str) {
-    let client = Client::open("file://./app.log?name=shop&format=json&json.types=true").unwrap();
+    let client = Client::open("file://./app.log?name=shop&format=json").unwrap();
     let filter = EnvFilter::from_default_env;
     let layer = || Layer::new(&client).with_span_ends(true);
     match set_up {

@@ -75,7 +75,7 @@ impl Site {
 
     /// Sends `file` through the bridge, in the category `outward`.
     fn ship(&self, file: &Path) -> Command {
-        let url = format!("http://127.0.0.1:{BRIDGE_PORT}/outward?name=shop&record.origin=true");
+        let url = format!("http://127.0.0.1:{BRIDGE_PORT}/outward?name=shop");
         let mut command = self.namespace.command(env!("CARGO_BIN_EXE_logdrive"));
         command.args(["ship", "--to", &url, "--deadline", "3m", "--spool"]);
         command.arg(self.env.spool_dir()).arg(file);

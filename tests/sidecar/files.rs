@@ -24,11 +24,11 @@ fn has_scanned(host: &Host) -> bool {
 }
 
 #[test]
-fn first_start_skips_existing_lines_and_restart_resumes() {
+fn start_end_skips_existing_lines_and_a_restart_without_it_resumes() {
     let mut host = Host::new();
     let (old, new) = (host.log("old.log"), host.log("new.log"));
     append(&old, "before\n");
-    host.start(&["--tail", &host.pattern()]);
+    host.start(&["--tail", &host.pattern(), "--start=end"]);
     wait::until("the sidecar has looked", || has_scanned(&host));
     append(&old, "one\n");
     append(&new, "two\n");
@@ -48,14 +48,18 @@ fn first_start_skips_existing_lines_and_restart_resumes() {
 }
 
 #[test]
-fn severity_is_parsed_and_stack_traces_are_joined() {
+fn existing_lines_get_their_severity_time_stack_trace_and_host() {
     let mut host = Host::new();
     let log = host.log("app.log");
-    append(&log, "2026-12-23 10:00:00 ERROR boom\n\tat A.b(A.java:1)\nCaused by: x\n");
+    append(&log, "2026-12-23T10:00:00Z ERROR boom\n\tat A.b(A.java:1)\nCaused by: x\n");
     append(&log, "2026-12-23 10:00:01 INFO next\r\n");
-    host.start(&["--tail", &host.pattern(), "--start", "beginning", "--records", "traces"]);
-    let trace = "2026-12-23 10:00:00 ERROR boom\n\tat A.b(A.java:1)\nCaused by: x";
-    assert_eq!(host.record(trace)["severity"], "ERROR");
+    host.start(&["--tail", &host.pattern()]);
+    let trace = "2026-12-23T10:00:00Z ERROR boom\n\tat A.b(A.java:1)\nCaused by: x";
+    let record = host.record(trace);
+    assert_eq!(record["severity"], "ERROR");
+    assert_eq!(record["timestamp"], 1_798_020_000_000_u64);
+    assert!(record["attributes"]["host.name"].is_string(), "{record}");
+    assert!(record["attributes"]["service.name"].is_null(), "{record}");
     // The last record is complete once no continuation line has arrived for a while.
     assert_eq!(host.record("2026-12-23 10:00:01 INFO next")["severity"], "INFO");
     host.stop();

@@ -219,7 +219,8 @@ fn a_file_that_a_reload_moves_to_another_destination_skips_no_line() {
     fs::write(&added, "history\n").unwrap();
     let sections = |name: &str, url: &str, paths: String| {
         format!(
-            "[destination.{name}]\nto = '{url}'\n[[tail]]\npath = [{paths}]\ndestination = '{name}'"
+            "[destination.{name}]\nto = '{url}'\n\
+             [[tail]]\npath = [{paths}]\ndestination = '{name}'\nstart = 'end'"
         )
     };
     let down = format!("receivers://{}/logs?close.deadline=100ms", reserved_address());

@@ -35,6 +35,7 @@ fn every_format_and_transport_is_parsed() {
     );
     for (name, value) in [
         ("host", "web"),
+        ("host.name", "web"),
         ("app", "app"),
         ("procid", "7"),
         ("msgid", "ID"),
@@ -50,7 +51,23 @@ fn every_format_and_transport_is_parsed() {
     );
     host.record("plain");
     host.record_with("value_base64", "R3L232U=");
-    host.record("no syslog at all");
+    assert!(host.record("no syslog at all")["attributes"]["host.name"].is_null());
+    host.stop();
+}
+
+#[test]
+fn a_document_has_the_host_of_the_sender_and_the_service_of_the_source() {
+    let (mut host, address) = (Host::new(), reserved_address());
+    let config = host.env.file("sidecar.toml");
+    let section = format!("[[syslog]]\nlisten = '{address}'\nattributes = {{ service = 'mail' }}");
+    fs::write(&config, section).unwrap();
+    host.start(&["--config", config.to_str().unwrap(), "--set=format=ecs"]);
+    wait::until("it listens", || TcpStream::connect(address).is_ok());
+
+    writeln!(TcpStream::connect(address).unwrap(), "<14>1 - web app - - - news").unwrap();
+    let document: serde_json::Value = serde_json::from_str(&host.texts(1)[0]).unwrap();
+    assert_eq!([&document["host.name"], &document["service.name"]], ["web", "mail"]);
+    assert!(document["_host"].is_null() && document["_service"].is_null(), "{document}");
     host.stop();
 }
 

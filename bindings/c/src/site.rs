@@ -14,7 +14,7 @@ use crate::attributes::{self, CallSite, Passed};
 use crate::handles::{self, LoggerHandle};
 use crate::{arguments, codes, format};
 
-/// Descriptor flag: format=text and format=json omit the source location.
+/// Descriptor flag: format=text omits the source location.
 pub const LOGDRIVE_TYPED_LOCATION: u32 = 1;
 /// Envelope flag: `time_ns` is set.
 pub const LOGDRIVE_HAS_TIME: u32 = 1;

@@ -17,8 +17,8 @@ const COPIED_ENTRIES_MAX: usize = 4096;
 
 static TO_BUILTIN: OnceBox<Py<PyAny>> = OnceBox::new();
 
-/// Appends an attribute for an output that sends every value as a string, such as `format=text` or
-/// `format=json`. The value will appear as [`crate::text::Text::of`] would render it.
+/// Appends an attribute for an output that sends every value as a string, such as `format=text`.
+/// The value will appear as [`crate::text::Text::of`] would render it.
 #[inline(always)]
 pub(crate) fn push_untyped(
     out: &mut FieldsBuf,

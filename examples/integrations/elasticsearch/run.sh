@@ -32,7 +32,7 @@ curl --silent --show-error --fail --request PUT "http://$address/_index_template
 url="elasticsearch://$address/shop"
 log=$dir/access.log
 touch "$log"
-"$LOGDRIVE" sidecar --to "$url" --tail "$log" --start beginning --spool "$dir/spool" &
+"$LOGDRIVE" sidecar --to "$url" --tail "$log" --spool "$dir/spool" &
 started+=($!)
 for order in 4711 4712; do
     echo "10.0.3.7 - - \"POST /orders/$order HTTP/1.1\" 201" >> "$log"

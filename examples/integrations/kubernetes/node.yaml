@@ -26,10 +26,6 @@ spec:
             - sidecar
             - --to=kafka://kafka.logging.svc:9092/pods
             - --tail=/var/log/pods/*/*/*.log
-            # On a new node, other pods start first. This applies only without checkpoints, so a
-            # restart or an upgrade repeats nothing.
-            - --start=beginning
-            - --records=traces
             # In a long outage, the logs that the kubelet deletes must not fill the node's disk.
             - --deleted-bytes-max=auto
             - --spool=/var/lib/logdrive

@@ -34,8 +34,6 @@ spec:
         - sidecar
         - --to=receivers://logs.monitoring.svc:9092/shop
         - --tail=/var/log/shop/*.log
-        - --start=beginning
-        - --records=traces
         # The default endpoints of OpenTelemetry SDKs.
         - --otlp=127.0.0.1:4317
         - --otlp=127.0.0.1:4318

@@ -1,6 +1,6 @@
 // A Storm topology that counts each service's errors in windows of ten seconds.
 //
-// Services log to kafka://SERVERS/TOPIC?name=SERVICE&record.origin=true. Build a jar of this file
+// Services log to kafka://SERVERS/TOPIC?name=SERVICE. Build a jar of this file
 // with org.apache.storm:storm-kafka-client and org.apache.kafka:kafka-clients, and then run:
 //
 //     storm jar alerts.jar ErrorAlerts SERVERS TOPIC

@@ -10,6 +10,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use crate::client::Client;
 use crate::client::ext::ClientExt;
+use crate::client::facade::TARGET;
 use crate::client::facade::scratch::{Scratch, with_scratch};
 use crate::client::facade::upstream::Upstream;
 use crate::client::logger::Logger;
@@ -18,9 +19,11 @@ use crate::client::logger::frameworks::Framework;
 use crate::client::logger::route::Route;
 use crate::primitives::error::{Code, Error};
 use crate::primitives::own_thread;
+use crate::record::alias::FullNames;
 use crate::record::directives::Origin;
 #[cfg(any(feature = "log", feature = "tracing"))]
 use crate::record::directives::Threshold;
+use crate::record::site::label::LOGGER_NAME;
 use crate::record::tag::{SiteTag, Tag};
 use crate::record::{Severity, Structured};
 use crate::stats::monitor::Check;
@@ -38,6 +41,8 @@ pub(super) struct Adapter {
     pub(super) logger: Logger,
     pub(super) sends_location: bool,
     pub(super) sends_thread: bool,
+    /// Whether a record's target is passed as its logger.
+    pub(super) sends_logger: bool,
     has_warned_of_close: Arc<AtomicBool>,
     /// The filters before the adapter, unless it can examine them.
     pub(super) upstream: Option<Arc<Upstream>>,
@@ -133,6 +138,7 @@ impl Adapter {
             logger: Logger::clone(client),
             sends_location: AdapterApi::of(client).options().shows_location,
             sends_thread: false,
+            sends_logger: AdapterApi::of(client).options().full_names == FullNames::Instead,
             has_warned_of_close: Arc::default(),
             upstream: None,
         }
@@ -325,6 +331,17 @@ impl Adapter {
         // The process may be about to abort, and these frameworks have no FATAL for `flush_on`.
         if std::thread::panicking() {
             let _stored = self.client.flush_local();
+        }
+    }
+
+    /// Adds the record's target or module, unless it has an attribute of that name.
+    #[inline(always)]
+    pub(super) fn add_target(&self, scratch: &mut Scratch, target: &str) {
+        // Each call is compiled for its constant name.
+        if self.sends_logger {
+            scratch.add_new(LOGGER_NAME, target);
+        } else {
+            scratch.add_new(TARGET, target);
         }
     }
 

@@ -15,10 +15,10 @@ use ::log::{Level, LevelFilter, Log, Metadata, Record, SetLoggerError, kv};
 
 use crate::client::Client;
 use crate::client::ext::ClientExt;
+use crate::client::facade::Guard;
 use crate::client::facade::adapter::{Adapter, OwnLevel, Site, Verdict};
 use crate::client::facade::scratch::Scratch;
 use crate::client::facade::upstream::Upstream;
-use crate::client::facade::{Guard, TARGET};
 use crate::client::logger::adapter_api::AdapterApi;
 use crate::primitives::own_thread;
 use crate::record::Severity;
@@ -263,7 +263,7 @@ impl Log for Bridge {
             scratch.write_text(*record.args());
             // This visitor never fails.
             let _visited = record.key_values().visit(&mut Visitor(scratch));
-            scratch.add_new(TARGET, record.target());
+            self.adapter.add_target(scratch, record.target());
             self.adapter.add_location(scratch, record.file(), record.line());
         });
     }

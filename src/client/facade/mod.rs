@@ -1,12 +1,14 @@
 //! Adapters for `log`, `tracing` and `slog`, each behind the feature of its name, and a [`Writer`]
 //! for applications that keep their own format.
 //!
-//! Scalar values keep their types in typed formats, such as `format=json&json.types=true`.
+//! Scalar values keep their types in typed formats, such as `format=json`.
 //!
-//! The target (or slog's module) becomes the attribute `target`,
-//! unless the record has its own. An attribute name with the reserved prefix `logdrive.` gets a
-//! leading underscore. The frameworks cannot report errors to their callers, so refused records are
-//! counted in [`Client::stats`](crate::Client::stats).
+//! The target (or slog's module) becomes the attribute `target`, unless the record has its own. If
+//! an output has a field for the logger, as `otel`, `ecs` and OTLP do, the attribute is `logger`.
+//!
+//! An attribute name with the reserved prefix `logdrive.` gets a leading underscore. The frameworks
+//! cannot report errors to their callers, so refused records are counted in
+//! [`Client::stats`](crate::Client::stats).
 //!
 //! With the feature `opentelemetry`, records get the `trace_id` and `span_id` of the current
 //! OpenTelemetry context.

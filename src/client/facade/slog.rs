@@ -15,7 +15,6 @@ use std::fmt;
 use ::slog::{KV, Key, Level, Never, OwnedKVList, Record, Serializer};
 
 use crate::client::Client;
-use crate::client::facade::TARGET;
 use crate::client::facade::adapter::{Adapter, Site};
 use crate::client::facade::scratch::Scratch;
 use crate::client::facade::upstream::Upstream;
@@ -64,7 +63,7 @@ impl ::slog::Drain for Drain {
             // If a value fails to serialize, the record is still logged with what was collected.
             let _own = record.kv().serialize(record, &mut attributes);
             let _inherited = values.serialize(record, &mut attributes);
-            scratch.add_new(TARGET, record.module());
+            self.adapter.add_target(scratch, record.module());
             self.adapter.add_location(scratch, file, line);
         });
         Ok(())

@@ -2,6 +2,7 @@
 
 use crate::config::{Console, Settings, Template};
 use crate::outputs::local::line::{Layout, allows_colour};
+use crate::record::alias::FullNames;
 use crate::record::redact::Names;
 
 /// The options that decide what a record contains. They are fixed when the client is opened.
@@ -11,6 +12,8 @@ pub struct RecordOptions {
     /// Whether an output may move a record's own attributes into one string field, and so must be
     /// able to tell them from those that the sidecar has added.
     pub may_flatten: bool,
+    /// How an adapter or a sidecar's source passes a logger, host or service.
+    pub(crate) full_names: FullNames,
     /// Whether a record carries the format string of its log call, as the attribute `template`.
     pub sends_templates: bool,
     /// Whether an output wants the source location of every statement.
@@ -49,6 +52,7 @@ impl RecordOptions {
             shows_colour: settings.all_destinations().all(is_terminal) && allows_colour(),
             sends_types: settings.sends_types(),
             may_flatten: settings.all_destinations().any(|it| it.target.scheme.may_flatten()),
+            full_names: settings.full_names(),
             sends_templates: settings.batch.template != Template::None,
             sends_location: settings.sends_location(),
             sends_thread: settings.ring.record_thread,

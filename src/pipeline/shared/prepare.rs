@@ -86,6 +86,7 @@ pub(crate) fn destination_info(slot: &Slot, settings: &Settings) -> DestinationI
 pub(crate) fn origin(settings: &Settings) -> String {
     let name = settings.role.as_ref().map_or(&settings.client.name, |role| &role.client);
     let name = settings.client.behaviour.reported_service.as_ref().unwrap_or(name);
+    let name = settings.batch.program.as_ref().unwrap_or(name);
     let host = settings.client.behaviour.reported_host.clone().or_else(host::own_name);
     Origin::encode(name, &host.unwrap_or_default())
 }

@@ -108,7 +108,7 @@ impl KeyTable {
             let is_overridden = is_of_resource
                 && match schema {
                     Schema::Plain => {
-                        fields.pairs().any(|(own, _)| overrides(own, given, style.record_origin))
+                        fields.pairs().any(|(own, _)| overrides(own, given, style.keeps_host))
                     }
                     Schema::Otel | Schema::Ecs => is_repeated,
                 };

@@ -13,7 +13,7 @@ pub(super) const EXCEPTION: [&str; 3] =
 /// The layout of a record as a JSON document: the names and types of its built-in fields.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Schema {
-    /// `format=json`: attributes keep their names, and their values are strings by default.
+    /// `format=json`: attributes keep their names.
     Plain,
     /// OpenTelemetry's conventions.
     Otel,
@@ -34,8 +34,8 @@ pub(crate) struct Style {
     pub(crate) passthrough: bool,
     /// Whether attributes keep their types in [`Schema::Plain`] too (the `json.types` option).
     pub(crate) json_types: bool,
-    /// Whether `host.name` stays beside a `host` in [`Schema::Plain`] (the `record.origin` option).
-    pub(crate) record_origin: bool,
+    /// Whether `host.name` stays beside a `host` in [`Schema::Plain`].
+    pub(crate) keeps_host: bool,
     /// Whether every document needs `@timestamp`, whatever its schema.
     pub(crate) needs_timestamp: bool,
 }

@@ -13,7 +13,7 @@ const ECS: Style = Style {
     aliases: true,
     passthrough: false,
     json_types: false,
-    record_origin: false,
+    keeps_host: false,
     needs_timestamp: false,
 };
 const OTEL: Style = Style { schema: Schema::Otel, ..ECS };

@@ -27,7 +27,8 @@
 //! writer's `format`, `passthrough`, `aliases`, `timestamps`, `template`, `attributes` and each
 //! `resource.NAME`, and for a local output `layout` and `time_zone`. An HTTP output spools text,
 //! and has the format of its documents in `documents`. OTLP adds its `service`, and the `worker`
-//! number last; without it, that is 0. `json.types` and `record.origin` are there only if on.
+//! number last; without it, that is 0. `json.types` and `record.origin` are there only if on,
+//! and `program` only if that names the service.
 
 use std::ops::Range;
 use std::path::Path;

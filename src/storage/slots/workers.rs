@@ -187,11 +187,11 @@ mod tests {
             SlotDirs::of(&Config::from_url(&url).unwrap().settings().unwrap()).create().unwrap()
         };
         let slots = [
-            "otlp://a/shop?name=web&spool.dir=DIR/spool",
-            "otlp://a/shop?name=cron",
+            "otlp://a/web?name=shop&spool.dir=DIR/spool",
+            "otlp://a/shop?name=cron&record.origin=false",
             "otlp://a/jobs?name=jobs&attributes=service.name:shop",
             "otlp://a/blog?name=blog",
-            "otlp://b/shop?name=elsewhere",
+            "otlp://b/shop?name=elsewhere&record.origin=false",
         ];
         let slots = slots.map(create);
         assert_eq!(slots.each_ref().map(number), [0, 1, 2, 0, 0]);

@@ -25,8 +25,8 @@ const SAMPLED_RECORDS_MAX: u64 = 50_000;
 const LISTED_MAX: usize = 20;
 /// A longer name is cut.
 const NAME_BYTES_MAX: usize = 64;
-const KAFKA_ADVICE: &str = "clients tell Kafka their name and host only with record.origin=true; \
-    for other records, use --where with an attribute";
+const KAFKA_ADVICE: &str = "a record in Kafka has a name and host only if its client has \
+    record.origin; for other records, use --where with an attribute";
 
 /// A search that has found no record.
 pub(crate) struct EmptyAnswer<'a> {

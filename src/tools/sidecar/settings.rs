@@ -7,6 +7,7 @@ use crate::client::ext::ClientExt;
 use crate::client::logger::adapter_api::AdapterApi;
 use crate::primitives::ids::StreamId;
 use crate::primitives::names;
+use crate::record::alias::FullNames;
 use crate::tools::sidecar::filter::Filter;
 use crate::{Client, Severity};
 
@@ -63,13 +64,22 @@ pub(crate) fn filter(
 }
 
 /// Converts static attributes for encoding. Fails if a name has the reserved prefix.
-pub(crate) fn attributes(given: &Attributes) -> Result<Pairs, Box<dyn Error>> {
+pub(crate) fn attributes(
+    client: Option<&Client>,
+    given: &Attributes,
+) -> Result<Pairs, Box<dyn Error>> {
     if let Some(name) = given.keys().find(|name| name.starts_with(names::RESERVED_PREFIX)) {
         let prefix = names::RESERVED_PREFIX;
         return Err(format!("attribute {name}: names with `{prefix}` are logdrive's").into());
     }
-    let pairs = given.iter().map(|(name, value)| (name.clone(), value.clone().into_bytes()));
-    Ok(pairs.collect())
+
+    let full_names = client.map_or(FullNames::Never, |it| AdapterApi::of(it).options().full_names);
+    let mut pairs = Pairs::new();
+    for (name, value) in given {
+        let names = full_names.of(name, |full| given.contains_key(full));
+        pairs.extend(names.map(|name| (name.to_owned(), value.clone().into_bytes())));
+    }
+    Ok(pairs)
 }
 
 /// Like [`attributes`], for a source whose messages' own attributes directly follow them.
@@ -77,7 +87,7 @@ pub(crate) fn leading_attributes(
     client: &Client,
     given: &Attributes,
 ) -> Result<Pairs, Box<dyn Error>> {
-    let mut pairs = attributes(given)?;
+    let mut pairs = attributes(Some(client), given)?;
     if !pairs.is_empty() && AdapterApi::of(client).options().may_flatten {
         pairs.push((names::ADDED_END_NAME.to_owned(), Vec::new()));
     }

@@ -5,6 +5,7 @@
 mod console;
 mod kills;
 mod records;
+mod service;
 mod signals;
 mod transparency;
 

@@ -50,7 +50,7 @@ def follow(url: str | None = None, *, required: bool = True, **options: Any) -> 
 
     Call it at any point of the start. It is on no logger, so no configuration of `logging` removes
     it. Setting `PYTHON_LOGDRIVE_URL` has the same effect. `options` are those of `Handler`, and
-    `record_origin` is on if there is a `name`. An invalid URL or option raises ConfigurationError.
+    An invalid URL or option raises ConfigurationError.
 
     Without arguments, it returns the current follower, or else reads `LOGDRIVE_URL`. A second call
     with other arguments replaces the first, and warns if it names another destination.
@@ -162,10 +162,7 @@ class Follower:
 
     def _open(self) -> _Output:
         if self._output is None:
-            # Without a name, the client would warn of an option that the user has not set.
-            has_name = self._is_set("name") or _environment.variable("OTEL_SERVICE_NAME")
-            defaults: dict[str, Any] = {"record_origin": True} if has_name and not self._is_set("record.origin") else {}
-            self._output = _Output(self._url, **defaults, **self._options)
+            self._output = _Output(self._url, **self._options)
         return self._output
 
     def _is_set(self, option: str) -> bool:

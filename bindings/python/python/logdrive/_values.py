@@ -3,7 +3,7 @@
 Other objects are sent as `str(value)`. That includes arbitrary mappings and iterables: a request
 object can be a mapping of its credentials, and iterating can consume a value or query a database.
 
-`format=text` and `json` send `str(value)`, with booleans in lower case and bytes unchanged. Typed
+`format=text` sends `str(value)`, with booleans in lower case and bytes unchanged. Typed
 formats convert each value and nested member separately:
 
 - `None`, `bool`, `bytes`: Null, boolean, bytes.

@@ -78,6 +78,7 @@ use crate::client::logger::frameworks::Framework;
 use crate::primitives::clock::monotonic_nanos;
 use crate::record::Severity;
 use crate::record::directives::Threshold;
+use crate::record::site::label::LOGGER_NAME;
 use crate::record::value::Value;
 
 pub use level::ClientLevel;
@@ -89,7 +90,7 @@ const BRIDGED: &str = "log event";
 /// The prefix of the default name, `event FILE:LINE`, that the `tracing` macros give to an event
 /// without an explicit name.
 const UNNAMED_PREFIX: &str = "event ";
-/// The attribute for the target of an event that has its own field `target`.
+/// The attribute for the target of an event that has its own field of the usual name.
 const SHADOWED_TARGET: &str = "tracing.target";
 /// The message of the record at a span's end, as in `tracing_subscriber::fmt`.
 const END_MESSAGE: &str = "close";
@@ -264,16 +265,18 @@ impl Layer {
     fn add_event(&self, scratch: &mut Scratch, event: &Event<'_>) {
         let metadata = event.metadata();
         if metadata.name() == BRIDGED {
-            let origin = Origin::Bridged { sends_location: self.adapter.sends_location };
+            let Adapter { sends_location, sends_logger, .. } = self.adapter;
+            let origin = Origin::Bridged { sends_location, sends_logger };
             event.record(&mut Fields { scratch, origin });
-            return scratch.add_new(TARGET, metadata.target());
+            return self.adapter.add_target(scratch, metadata.target());
         }
 
         event.record(&mut Fields { scratch, origin: Origin::Event });
-        if scratch.has(TARGET) {
-            scratch.add_new(SHADOWED_TARGET, metadata.target());
+        // Each call is compiled for its constant name.
+        if self.adapter.sends_logger {
+            add_event_target(scratch, LOGGER_NAME, metadata.target());
         } else {
-            scratch.add_scalar(TARGET, Value::String(metadata.target().as_bytes()));
+            add_event_target(scratch, TARGET, metadata.target());
         }
 
         self.adapter.add_location(scratch, metadata.file(), metadata.line());
@@ -297,7 +300,7 @@ impl Layer {
             if let Some(timing) = timing {
                 timing.add_to(scratch, monotonic_nanos());
             }
-            scratch.add_new(TARGET, metadata.target());
+            self.adapter.add_target(scratch, metadata.target());
             self.adapter.add_location(scratch, metadata.file(), metadata.line());
 
             // The span has been left, so the thread's OpenTelemetry context is that of another.
@@ -508,5 +511,15 @@ fn severity(level: Level) -> Severity {
         Level::INFO => Severity::Info,
         Level::DEBUG => Severity::Debug,
         Level::TRACE => Severity::Trace,
+    }
+}
+
+/// Adds an event's `target` as `name`, or under another name if the event has such a field.
+#[inline(always)]
+fn add_event_target(scratch: &mut Scratch, name: &str, target: &str) {
+    if scratch.has(name) {
+        scratch.add_new(SHADOWED_TARGET, target);
+    } else {
+        scratch.add_scalar(name, Value::String(target.as_bytes()));
     }
 }

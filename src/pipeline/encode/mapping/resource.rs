@@ -14,7 +14,7 @@ pub(super) struct Resource {
     /// How many of the client-wide attributes come from the `attributes` option. They are the first
     /// entries of the field `common`.
     configured: usize,
-    /// Whether `host.name` stays beside a record's `host` in text (the `record.origin` option).
+    /// Whether `host.name` stays beside a record's `host` in text.
     keeps_host: bool,
     own: FieldsBuf,
     merged: FieldsBuf,
@@ -53,7 +53,7 @@ impl Resource {
         Self {
             common,
             configured,
-            keeps_host: settings.record_origin,
+            keeps_host: settings.keeps_host(),
             own: FieldsBuf::unbounded(),
             merged: FieldsBuf::unbounded(),
         }

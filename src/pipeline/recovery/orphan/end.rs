@@ -5,6 +5,7 @@
 //! without listeners: what its spool lacks is still in its files or the journal.
 
 use crate::batch::origin::Origin;
+use crate::config::writer_settings;
 use crate::outputs::transport::host;
 use crate::pipeline::batcher::refusals;
 use crate::primitives::clock::{Calibration, Clock};
@@ -119,5 +120,7 @@ fn millis(nanos: u64) -> i64 {
 }
 
 fn origin(slot: &Slot) -> String {
-    Origin::encode(&slot.client_name(), &host::own_name().unwrap_or_default())
+    let program = slot.writer_settings().and_then(writer_settings::program);
+    let name = program.unwrap_or_else(|| slot.client_name());
+    Origin::encode(&name, &host::own_name().unwrap_or_default())
 }

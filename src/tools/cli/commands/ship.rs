@@ -9,6 +9,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::Duration;
 
+use crate::config::ClientKind;
 use crate::record::HEAD_BYTES;
 use crate::stats::losses::Losses;
 use crate::tools::cli::summary::Summary;
@@ -74,6 +75,8 @@ pub(crate) fn run(arguments: &Arguments) -> Result<Outcome, Box<dyn Error>> {
     let mut config =
         arguments.target.config_with_destinations(&target::SHIP, arguments.spool.as_deref())?;
     config.make_stream_private();
+    let is_named = config.settings()?.client.name != target::SHIP.name;
+    config.adapt_to(if is_named { ClientKind::NamedInput } else { ClientKind::LocalInput });
 
     // Open the files before starting the client. It is a usage error if none can be opened.
     let mut opened = Opened::of(&arguments.files)?;

@@ -46,9 +46,9 @@ pub(crate) struct Filter {
     /// Only print records of clients that ran on this host, or that name it as their own.
     #[arg(long)]
     host: Option<String>,
-    /// Only print records of clients with this "name" option. Records that a sidecar has collected
-    /// have the sidecar's name. In Kafka, it is the record's service, which record.origin=true
-    /// adds. If repeated, any may match.
+    /// Only print records of clients with this "name" option, or else of this program. Records that
+    /// a sidecar has collected have the sidecar's name. In Kafka, it is the record's service. If
+    /// repeated, any may match.
     #[arg(long = "name", value_name = "NAME")]
     names: Vec<String>,
     /// Only print records whose message contains TEXT (not a regular expression).
@@ -232,6 +232,16 @@ impl Matcher {
 
         let is_from_host = origin.map(Origin::host) == host.as_deref().map(str::as_bytes);
         let own_host = own_host.as_ref().filter(|_| !is_from_host);
+        // Beside `host.name`, the attribute `host` means something else.
+        let names_other_host = || {
+            RecordOrigin::of(record)
+                .host()
+                .is_some_and(|it| Some(it) != host.as_deref().map(str::as_bytes))
+        };
+        if own_host.is_some() && names_other_host() {
+            return false;
+        }
+
         let needs_fields = own_host.is_some() || !attributes.is_empty();
         if text.is_none() && !needs_fields {
             return true;

@@ -7,6 +7,7 @@ use crate::outputs::otlp::{OTLP, relay};
 use crate::outputs::syslog::SYSLOG;
 use crate::primitives::ids::StreamId;
 use crate::primitives::names::{RESERVED_PREFIX, RESOURCE_NAME, SENDER_RESOURCE_NAME, is_reserved};
+use crate::record::alias::FullNames;
 use crate::record::text::Text;
 use crate::record::value::{FIELD_HEAD_BYTES, Fields, FieldsBuf, Kind, Value};
 use crate::record::{Record, Severity, Structured, json};
@@ -111,6 +112,7 @@ pub(crate) struct RecordLimits {
     pub model: Model,
     /// Whether the destination is a syslog server, which gets the original headers.
     pub is_syslog: bool,
+    full_names: FullNames,
 }
 
 impl RecordLimits {
@@ -128,6 +130,7 @@ impl RecordLimits {
             escapes: settings.batch.format != Format::Text,
             model,
             is_syslog: *settings.target.scheme == SYSLOG,
+            full_names: settings.full_names(),
         }
     }
 
@@ -246,7 +249,10 @@ impl Policy {
             all.push(name, Value::String(text));
         }
         for attribute in message.attributes {
-            all.push(&*attribute.name, Value::String(&attribute.value));
+            let is_static = |full: &str| self.attributes.iter().any(|(name, _)| name == full);
+            for name in self.limits.full_names.of(&attribute.name, is_static) {
+                all.push(name, Value::String(&attribute.value));
+            }
         }
         for fields in message.fields {
             all.extend(*fields);
@@ -333,6 +339,7 @@ mod tests {
             escapes: true,
             model: Model::Otlp,
             is_syslog: false,
+            full_names: FullNames::Instead,
         };
         let policy = Policy {
             stream: StreamId(0),

@@ -8,7 +8,7 @@ use serde::Deserialize;
 
 use crate::Client;
 use crate::client::logger::adapter_api::AdapterApi;
-use crate::config::{Config, parse_duration, preset, unexpanded_path};
+use crate::config::{parse_duration, unexpanded_path};
 use crate::record::Severity;
 use crate::tools::sidecar::files::deleted_limit::DeletedLimit;
 use crate::tools::sidecar::files::globs;
@@ -38,11 +38,12 @@ pub(crate) struct TailFlags {
     /// Also look for rotated files in this directory, or at this glob. May be repeated
     #[arg(long, value_name = "PATH", requires = "tail", help_heading = HEADING)]
     archives: Vec<String>,
-    /// Initial read position in files that exist when a glob is first used [default: end]
+    /// Initial read position in files that exist when a glob is first used [default:
+    /// beginning]
     #[arg(long, value_name = "POSITION", help_heading = HEADING)]
     start: Option<StartPosition>,
     /// Multiline mode: lines, traces to join stack traces, or a regex or glob for the
-    /// first line of a record, as in '^\d{4}-' [default: lines]
+    /// first line of a record, as in '^\d{4}-' [default: traces]
     #[arg(long, value_name = "MODE", help_heading = HEADING)]
     records: Option<String>,
     /// Ship a multiline record after this long without a further line [default: 2s]
@@ -51,8 +52,7 @@ pub(crate) struct TailFlags {
     /// How to parse each record [default: text]
     #[arg(long, value_name = "FORMAT", requires = "tail", help_heading = HEADING)]
     parse: Option<Parse>,
-    /// Use each record's own timestamp: auto, none, or a strftime format [default: auto with
-    /// --parse json, --parse auto or --timezone, otherwise none]
+    /// Use each record's own timestamp: auto, none, or a strftime format [default: auto]
     #[arg(long, value_name = "FORMAT", requires = "tail", help_heading = HEADING)]
     timestamp: Option<String>,
     /// Time zone of timestamps without a zone: local, utc, a name such as Europe/Paris, or an
@@ -109,9 +109,9 @@ pub(crate) struct PipeFlags {
     #[arg(long, value_name = "DURATION", default_value = "1s", help_heading = PIPE_HEADING)]
     flush_timeout: String,
     /// How to parse each record. Except with text, escape sequences and the earlier states of a
-    /// progress bar are removed [default: json, or auto with preset=production]
-    #[arg(long, value_name = "FORMAT", help_heading = PIPE_HEADING)]
-    parse: Option<Parse>,
+    /// progress bar are removed
+    #[arg(long, value_name = "FORMAT", default_value = "auto", help_heading = PIPE_HEADING)]
+    parse: Parse,
     /// Use each record's own timestamp: auto, none, or a strftime format [default: that of a JSON
     /// or logfmt line that is parsed]
     #[arg(long, value_name = "FORMAT", help_heading = PIPE_HEADING)]
@@ -126,22 +126,20 @@ pub(crate) struct PipeFlags {
 }
 
 impl PipeFlags {
-    /// Compiles the flags. An error names the invalid value and what is allowed. `config` may
-    /// have a preset.
-    pub(crate) fn format(&self, config: Option<&Config>) -> Result<Format, Box<dyn Error>> {
-        let default = config.and_then(|it| preset::default_of(it, "--parse")).unwrap_or("json");
-        let default = <Parse as clap::ValueEnum>::from_str(default, false)?;
-        let parse = self.parse.unwrap_or(default);
-
+    /// Compiles the flags. An error names the invalid value and what is allowed.
+    pub(crate) fn format(&self) -> Result<Format, Box<dyn Error>> {
         let flags = self.clone();
+        // A line is read from a pipe as it is written, so that time is as good as its own.
+        let ignores_times = flags.parse == Parse::Text && flags.timezone.is_none();
+
         let section = Tail {
             records: Some(flags.records),
             flush_timeout: Some(flags.flush_timeout),
-            parse: Some(parse),
-            timestamp: flags.timestamp,
+            parse: Some(flags.parse),
+            timestamp: flags.timestamp.or(ignores_times.then(|| "none".to_owned())),
             timezone: flags.timezone,
             encoding: flags.encoding,
-            strip_escapes: parse != Parse::Text,
+            strip_escapes: flags.parse != Parse::Text,
             ..Tail::default()
         };
         section.format(None)
@@ -299,7 +297,7 @@ impl Tail {
             pattern: Pattern::default(),
             exclude: self.exclude.compile(|glob| glob.contains('/') && !glob.starts_with("**/"))?,
             archives: self.archives.compile(|_| true)?,
-            starts_at_end: self.start != Some(StartPosition::Beginning),
+            starts_at_end: self.start == Some(StartPosition::End),
             deleted_bytes_max: deleted_limit.transpose()?,
             format: self.format(client)?,
         };
@@ -330,18 +328,15 @@ impl Tail {
         let format = self.timestamp.as_deref();
         let zone = self.timezone.as_deref();
         let field = self.timestamp_field.as_deref();
-        let has_times = match format {
-            Some(format) => format != "none",
-            None => parses_json || zone.is_some() || field.is_some(),
-        };
+        let has_times = format != Some("none");
 
         Ok(Format {
             stream: settings::stream(client, self.topic.as_deref())?,
-            attributes: settings::attributes(&self.attributes)?,
+            attributes: settings::attributes(client, &self.attributes)?,
             severity: self.severity.as_deref().map_or(Ok(Severity::Info), str::parse)?,
             detects_severity: self.detect_severity.unwrap_or(true),
             filter: settings::filter(self.severity_min.as_deref(), &self.leave_out)?,
-            records: self.records.as_deref().map_or(Ok(Multiline::Lines), Multiline::parse)?,
+            records: self.records.as_deref().map_or(Ok(Multiline::Traces), Multiline::parse)?,
             flush_timeout,
             encoding: self.encoding.as_deref().map(encoding::by_label).transpose()?,
             timestamps: has_times.then(|| Timestamps::new(format, zone, field)).transpose()?,

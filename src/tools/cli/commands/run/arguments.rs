@@ -6,6 +6,7 @@ use std::path::Path;
 
 use crate::Config;
 use crate::config::ConfigError;
+use crate::tools::cli::commands::run::script;
 use crate::tools::cli::target;
 use crate::tools::sidecar::files::config::PipeFlags;
 
@@ -31,8 +32,8 @@ pub(crate) struct Arguments {
     /// Destination, as SCHEME://HOST:PORT,.../TOPIC?OPTION=VALUE [default: $LOGDRIVE_URL].
     #[arg(long, value_name = "URL")]
     to: Option<String>,
-    /// Set an option, as in the URL; see docs/configuration.md. The default name is the program's
-    /// file name. May be repeated.
+    /// Set an option, as in the URL; see docs/configuration.md. Without a name, the service is the
+    /// program, or its script or jar. May be repeated.
     #[arg(long = "set", value_name = "NAME=VALUE")]
     set: Vec<String>,
     /// Send only how the program ended, for one that logs through the library. After a failure,
@@ -61,7 +62,9 @@ impl Arguments {
         }
         target::set_all(&mut config, &self.set)?;
 
-        config.for_program_output(&self.default_name()).map_err(|error| match error {
+        let name = self.default_name();
+        config.set_program(script::name(&self.command).unwrap_or_else(|| name.clone()));
+        config.for_program_output(&name).map_err(|error| match error {
             ConfigError::NoUrl => "no destination: pass --to URL, or set LOGDRIVE_URL".into(),
             other => other.into(),
         })

@@ -20,6 +20,7 @@ mod logger;
 mod others;
 mod program;
 mod queue;
+mod script;
 mod tail;
 
 use std::error::Error;
@@ -83,7 +84,7 @@ pub(crate) fn exit_for_usage(error: &clap::Error) -> ! {
 fn supervise(arguments: &Arguments, inherited: Inherited) -> Result<Status, Box<dyn Error>> {
     arguments.check_options()?;
     let config = arguments.config();
-    let format = arguments.parsing.format(config.as_ref().ok())?;
+    let format = arguments.parsing.format()?;
     let clock = Clock::start();
     let mut events = Events::start(clock)?;
 

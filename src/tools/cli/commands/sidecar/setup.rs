@@ -58,6 +58,8 @@ pub(crate) struct ClientSetup {
     spool: Option<PathBuf>,
     set: Vec<String>,
     scope: Scope,
+    /// Whether records may come from other hosts, so that ours is not their origin.
+    has_listeners: bool,
 }
 
 /// What a setup is validated against.
@@ -179,7 +181,7 @@ fn setup(file: File, scope: Scope) -> Result<Setup, Box<dyn Error>> {
     let set = file.set;
     let mut setup = Setup::new();
     let mut add = |name: String, to: String, set: Vec<String>| {
-        let client = ClientSetup { to, spool: spool.clone(), set, scope };
+        let client = ClientSetup { to, spool: spool.clone(), set, scope, has_listeners: false };
         client.config().map_err(|error| of_destination(&name, error))?;
         let destination = Destination {
             client,
@@ -232,6 +234,8 @@ fn setup(file: File, scope: Scope) -> Result<Setup, Box<dyn Error>> {
         for mut listen in section {
             listen.protocol = protocol;
             let destination = find(&mut setup, &listen.destination)?;
+            destination.client.has_listeners = true;
+
             // A second listener on the address could never bind, which would fail `/ready`.
             match destination.listeners.iter().find(|one| one.listen == listen.listen) {
                 Some(first) => warn_once(&format!(
@@ -295,7 +299,12 @@ impl ClientSetup {
     pub(crate) fn config(&self) -> Result<Config, Box<dyn Error>> {
         let mut target = Target::new(self.to.clone(), self.set.clone());
         target.skips_secrets = self.scope == Scope::ConfigOnly;
-        target.config(&SIDECAR, self.spool.as_deref())
+
+        let mut config = target.config(&SIDECAR, self.spool.as_deref())?;
+        if !self.has_listeners {
+            config.adapt_to(config::ClientKind::LocalInput);
+        }
+        Ok(config)
     }
 }
 

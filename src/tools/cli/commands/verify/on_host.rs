@@ -3,6 +3,7 @@
 
 use std::collections::BTreeSet;
 
+use crate::config::writer_settings;
 use crate::outputs::transport::host;
 use crate::primitives::clock::unix_ms;
 use crate::primitives::end::server_hashes;
@@ -33,7 +34,8 @@ pub(super) fn add_unheard(judgement: &mut Judgement, verifier: &Verifier<'_>, na
     let host = line::plain(host::own_name().unwrap_or_default().as_bytes());
 
     for slot in Finder::for_service(None).slots() {
-        if !names.contains(slot.service()) {
+        let service = service_of(&slot);
+        if !names.contains(&service) {
             continue;
         }
 
@@ -46,7 +48,7 @@ pub(super) fn add_unheard(judgement: &mut Judgement, verifier: &Verifier<'_>, na
         if is_in_period && has_logged(&slot) {
             account.instances.push(without_records(&slot));
             profiles.push(Profile {
-                name: slot.service().to_owned(),
+                name: service,
                 host: host.clone(),
                 ending: if slot.has_lost_spool() { Ending::RingsLost } else { Ending::Unknown },
                 tail: Tail::Silent,
@@ -57,11 +59,18 @@ pub(super) fn add_unheard(judgement: &mut Judgement, verifier: &Verifier<'_>, na
     }
 }
 
+/// Returns the name under which receivers know the run of `slot`.
+fn service_of(slot: &FoundSlot) -> String {
+    let program = slot.notes.settings.as_deref().and_then(writer_settings::program);
+    program.unwrap_or_else(|| slot.service().to_owned())
+}
+
 /// Returns false for a slot with other addresses than those by which the runs of its service, among
 /// `profiles`, have reached these receivers.
 fn is_for_these_receivers(slot: &FoundSlot, profiles: &[Profile]) -> bool {
     let Some(destination) = &slot.destination else { return slot.has_lost_spool() };
-    let of_service = profiles.iter().filter(|profile| profile.name == slot.service());
+    let service = service_of(slot);
+    let of_service = profiles.iter().filter(|profile| profile.name == service);
     let known = BTreeSet::from_iter(of_service.flat_map(|profile| &profile.servers));
 
     let is_known = server_hashes(destination.places()).iter().any(|hash| known.contains(hash));

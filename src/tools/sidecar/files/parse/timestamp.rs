@@ -72,7 +72,7 @@ pub(crate) struct Timestamps {
     format: Option<Strftime>,
     zone: Zone,
     field: Option<String>,
-    /// Whether the user set any of the options, rather than only `parse = "json"`.
+    /// Whether the user set any of the options.
     pub(crate) is_requested: bool,
     /// Whether the user set `timestamp`, if only to `auto`.
     pub(crate) is_format_given: bool,

@@ -60,11 +60,12 @@ struct Rig {
 
 impl Rig {
     fn new(glob: &str, options: &str) -> Self {
-        let start = if options.contains("start") { "" } else { "start = 'beginning'" };
+        // Most tests are about files, and expect each line at once.
+        let records = if options.contains("records") { "" } else { "records = 'lines'" };
         let rig = Self {
             tailer: None,
             dir: tempfile::Builder::new().prefix("files").tempdir().unwrap(),
-            section: format!("path = '~/{glob}'\n{start}\n{options}"),
+            section: format!("path = '~/{glob}'\n{records}\n{options}"),
             files_max: 100,
             booted_at: 0,
             control: Arc::default(),

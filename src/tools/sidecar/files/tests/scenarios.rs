@@ -101,6 +101,30 @@ fn rotations_from_before_the_first_start_are_not_shipped_when_compressed_later()
 }
 
 #[test]
+fn what_an_earlier_run_has_skipped_or_shipped_stays_so() {
+    // The wider glob is new, and matches a rotated file too.
+    for glob in ["*.log", "*"] {
+        let mut rig = Rig::new("*.log", "start = 'end'");
+        rig.append("idle.log", "skipped, and never grown\n");
+        rig.append("app.log", "skipped\n");
+        rig.start();
+        rig.append("app.log", lines(0..10));
+        rig.run(3);
+        rig.rename("app.log", "app.log.1");
+        rig.append("app.log", lines(10..20));
+        rig.run(45);
+        rig.kill();
+
+        rig.append("app.log.2.gz", compress(&fs::read(rig.path("app.log.1")).unwrap(), "gz"));
+        rig.remove("app.log.1");
+        rig.rename("app.log", "app.log.1");
+        rig.append("app.log", lines(20..30));
+        rig.section = format!("path = '~/{glob}'");
+        assert_ships(&mut rig, &lines(0..30));
+    }
+}
+
+#[test]
 fn missed_rotations_are_read_in_order_from_an_archive_directory() {
     let mut rig = following("app.log", "archives = '~/../far/*'");
     rig.kill();

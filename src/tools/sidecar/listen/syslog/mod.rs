@@ -14,6 +14,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use super::listener::Listener;
 use crate::Severity;
+use crate::primitives::names::HOST_NAME;
 use crate::tools::sidecar::admission::{Attribute, Message, Records};
 use crate::tools::sidecar::files::severity_of;
 use crate::tools::sidecar::settings;
@@ -46,8 +47,9 @@ impl<'a> Encoder<'a> {
     fn new(listener: &'a Listener, peer: Option<IpAddr>) -> Self {
         let is_remote =
             peer.is_some_and(|ip| ip != Ipv4Addr::LOCALHOST && ip != Ipv6Addr::LOCALHOST);
+        let attributes = &listener.source.policy.attributes;
         let has_static_host =
-            listener.source.policy.attributes.iter().any(|(name, _)| name == "host");
+            attributes.iter().any(|(name, _)| name == "host" || name == HOST_NAME);
         Self {
             listener,
             peer: peer.map(|ip| ip.to_string()),

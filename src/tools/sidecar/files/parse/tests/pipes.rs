@@ -35,7 +35,7 @@ impl Program {
     pub(super) fn new(flags: &[&str]) -> Self {
         let command = PipeFlags::augment_args(clap::Command::new("run").no_binary_name(true));
         let flags = PipeFlags::from_arg_matches(&command.get_matches_from(flags)).unwrap();
-        let parser = PipeParser::new("stdout", flags.format(None).unwrap(), 1 << 16);
+        let parser = PipeParser::new("stdout", flags.format().unwrap(), 1 << 16);
         Self { parser, sent: RefCell::default() }
     }
 
@@ -107,7 +107,8 @@ fn a_redrawn_line_that_never_ends_is_sent_after_five_timeouts_but_no_other() {
 /// Checks that each of `events`, which are printed at once, is a record.
 #[track_caller]
 fn assert_burst(events: &[&str]) {
-    let found = records(&[], &[&(events.join("\n") + "\n")]);
+    // A logfmt line then keeps its text.
+    let found = records(&["--parse=json"], &[&(events.join("\n") + "\n")]);
     let texts = Vec::from_iter(found.iter().map(|it| it.split_once('|').unwrap().1));
     assert_eq!(texts, events);
 }
