@@ -15,7 +15,7 @@ pub(super) fn apply(mut config: Config) -> Result<Config, ConfigError> {
 }
 
 /// Returns the value that the preset of `config` gives to the option `name`, if any.
-pub(crate) fn default_of(config: &Config, name: &str) -> Option<&'static str> {
+fn default_of(config: &Config, name: &str) -> Option<&'static str> {
     let client = &config.groups.client;
     let is_set = config.sources.contains_key(name) || config.set_in_main.contains(&name);
     match (client.preset, name) {

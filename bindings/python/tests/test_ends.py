@@ -17,7 +17,7 @@ def test_a_stop_signal_delivers_also_after_a_handler_has_come_and_gone(programs,
         log.info("last")
         os.kill(os.getpid(), signal.{name})
     """
-    assert programs.start(source, receiver.url(linger="10s")).wait() == -getattr(signal, name)
+    assert programs.start(source, f"receivers://{receiver.address}/app-logs?linger=10s").wait() == -getattr(signal, name)
     assert receiver.messages() == ["first", "last"]
 
 
@@ -25,6 +25,7 @@ def test_none_of_our_threads_takes_a_signal(programs, receiver):
     source = """
         import logging, os, pathlib, signal, sys, logdrive
         follower = logdrive.follow(sys.argv[1])
+        logging.basicConfig(stream=sys.stdout)
         logging.warning("first")
         follower.flush()
 
@@ -44,6 +45,7 @@ def test_none_of_our_threads_takes_a_signal(programs, receiver):
 def test_a_parent_that_has_not_logged_answers_for_its_workers(programs, down, method):
     source = """
         import logging, multiprocessing, sys, logdrive
+        logging.basicConfig(stream=sys.stdout)
         if __name__ == "__main__":
             follower = logdrive.follow(sys.argv[1], warnings=False)
             worker = multiprocessing.get_context(sys.argv[2]).Process(target=logging.warning, args=["task"])
