@@ -28,7 +28,7 @@ use crate::sys::process::per_process::PerProcess;
 use crate::sys::signal::signal_handlers;
 use crate::sys::sync::mutex::Mutex;
 
-pub(crate) use crate::storage::slots::former_roots;
+use crate::storage::slots::former_roots;
 
 /// The most orphans whose records are counted for one warning.
 const COUNTED_SLOTS_MAX: usize = 64;

@@ -41,6 +41,8 @@ pub(crate) const ARENA_BYTES_MAX: u64 = 16 * MIB;
 const SPARSE_ARENA_BYTES_MAX: u64 = 64 * MIB;
 /// The largest default size of an arena in `state.dir`: what a default container allows in memory.
 const VOLUME_ARENA_BYTES_MAX: u64 = 24 * MIB;
+/// The largest default size of an arena in a container's own file system, which nobody has sized.
+const CONTAINER_ARENA_BYTES_MAX: u64 = 4 * MIB;
 /// The smallest useful arena.
 const ARENA_BYTES_MIN: u64 = MIB;
 /// The size to which a sparse arena can grow even if others have used up the rings' budget.
@@ -144,6 +146,7 @@ pub(crate) fn make_arena(
     let whole = settings.ring.bytes_max.or_else(|| match share {
         Some(share) => share.has_room().then(|| share.fixed_arena_bytes().min(ARENA_BYTES_MAX)),
         None if settings.has_rings_in_state_dir() => Some(volume_arena_bytes(dir)),
+        None if is_on_default_disk(dir, settings) => Some(container_arena_bytes(dir)),
         None => Some(ARENA_BYTES_MAX),
     });
     let failure = match whole.map(|bytes| create(bytes, false)) {
@@ -189,6 +192,17 @@ fn volume_arena_bytes(dir: &Path) -> u64 {
     let free_bytes = system.map_or(u64::MAX, |system| system.free_bytes);
     let slots = slots::arenas_beside(dir).len().max(1) as u64;
     (free_bytes / 16 / slots).clamp(ARENA_BYTES_MIN, VOLUME_ARENA_BYTES_MAX)
+}
+
+fn is_on_default_disk(dir: &Path, settings: &Settings) -> bool {
+    settings.ring.dir.is_none() && dir.starts_with(slots::pointers::own_dir())
+}
+
+/// Returns the default size of an arena in the slot directory `dir` in a container's own file
+/// system. The first two get the full size, and the eighth the smallest.
+fn container_arena_bytes(dir: &Path) -> u64 {
+    let slots = slots::arenas_beside(dir).len().max(1) as u64;
+    (2 * CONTAINER_ARENA_BYTES_MAX / slots).clamp(ARENA_BYTES_MIN, CONTAINER_ARENA_BYTES_MAX)
 }
 
 /// Creates an arena in a new file at `path`. A failure leaves no file.

@@ -2,9 +2,8 @@
 //!
 //! File contents are untrusted and are read with a size limit.
 //!
-//! The ring root is `ring.dir`, by default `/dev/shm/logdrive-UID`. If another user namespace owns
-//! that directory, the outer UID is appended. The spool root is `spool.dir`, by default the ring
-//! root. `state.dir` is both. An instance is 32 hex digits.
+//! The root in shared memory is `/dev/shm/logdrive-UID`. If another user namespace owns that
+//! directory, the outer UID is appended. An instance is 32 hex digits.
 //!
 //! | Name | Content |
 //! |---|---|

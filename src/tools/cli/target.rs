@@ -16,7 +16,7 @@ pub(crate) struct Defaults {
     pub name: &'static str,
     /// Client options in URL query syntax.
     pub options: &'static str,
-    /// Returns the default spool directory, or `None` for shared memory.
+    /// Returns the default spool directory, or `None` for that of any client.
     pub spool_dir: fn() -> Option<PathBuf>,
 }
 

@@ -11,8 +11,7 @@ use crate::support::test_env;
 fn the_script_is_the_service_and_the_interpreter_names_the_spool() {
     let host = Host::new();
     fs::write(host.env.file("shop.sh"), "echo one").unwrap();
-    let output =
-        host.command(LOGDRIVE).args(["run", "--", "sh", "shop.sh"]).output().unwrap();
+    let output = host.command(LOGDRIVE).args(["run", "--", "sh", "shop.sh"]).output().unwrap();
     assert!(output.status.success(), "{output:?}");
 
     assert_eq!(field(&host.records()[0], "service.name"), "shop.sh");

@@ -17,8 +17,8 @@ use crate::{Client, Code, Severity};
 
 use crate::pipeline::survey;
 use crate::primitives::plural::counted;
-use crate::primitives::warning::REBOOT_ERASES;
 use crate::record::line;
+use crate::storage::slots::{SlotDirs, volume};
 use crate::tools::cli::delivery::Delivery;
 use crate::tools::cli::input::{Chunk, Counted, Input};
 use crate::tools::cli::target::Target;
@@ -56,7 +56,7 @@ const STANDARD_INPUT: &str = "-";
 pub(crate) struct Arguments {
     #[command(flatten)]
     target: Target,
-    /// Spool directory for waiting records [default: shared memory].
+    /// Spool directory for waiting records [default: that of the option spool.dir].
     #[arg(long, value_name = "DIR")]
     spool: Option<PathBuf>,
     /// Print the summary as JSON on standard output.
@@ -114,9 +114,10 @@ pub(crate) fn run(arguments: &Arguments) -> Result<Outcome, Box<dyn Error>> {
     } else {
         stdio::remark(format_args!("{}", summary.text()));
     }
-    if summary.stored > 0 && settings.spool.dir.is_none() {
+    let risk = volume::risk(&SlotDirs::of(&settings));
+    if summary.stored > 0 && !risk.is_empty() {
         let records = counted(summary.stored, "record");
-        stdio::remark(format_args!("logdrive: left {records} in the spool{REBOOT_ERASES}"));
+        stdio::remark(format_args!("logdrive: left {records} in the spool{risk}"));
     }
     if has_given_up {
         stdio::remark(format_args!("logdrive: {cause}; not read: {unread} bytes of the files"));

@@ -31,7 +31,6 @@ const SIDECAR: Defaults = Defaults {
     spool_dir: || Some(state_directory()),
 };
 /// The variable in which systemd passes a service's state directories.
-const STATE_DIRECTORY: &str = "STATE_DIRECTORY";
 
 /// The destinations by name. The default destination has the empty name.
 pub(crate) type Setup = BTreeMap<String, Destination>;
@@ -311,11 +310,6 @@ impl ClientSetup {
 /// Returns the default directory for this user's spools and checkpoints.
 fn state_directory() -> PathBuf {
     let variable = |name: &str| target::variable(name).map(PathBuf::from);
-    // systemd separates several directories with colons. Use the first.
-    let of_service = variable(STATE_DIRECTORY).and_then(|dirs| {
-        let first = dirs.to_str()?.split(':').next().map(PathBuf::from);
-        first.filter(|dir| dir.is_absolute())
-    });
     let of_user = || {
         let home = || variable("HOME").map(|home| home.join(".local/state"));
         Some(variable("XDG_STATE_HOME").or_else(home)?.join("logdrive"))
@@ -323,7 +317,7 @@ fn state_directory() -> PathBuf {
 
     let is_root = effective_user() == 0;
     let of_system = PathBuf::from("/var/lib/logdrive");
-    match of_service {
+    match crate::storage::slots::state_directory() {
         Some(dir) => dir,
         None if is_root => of_system,
         None => of_user().unwrap_or(of_system),
