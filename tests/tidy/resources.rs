@@ -93,6 +93,7 @@ const FILES: &[(&str, &[&str])] = &[
     ("storage/segments/uptime.rs", &["the times at which a receiver was up"]),
     ("storage/slots/backlog_markers.rs", &["a backlog marker"]),
     ("storage/slots/files.rs", &["the positions of an unreadable arena", "a slot's destination"]),
+    ("storage/slots/inventory/index.rs", &["the index of the orphans that have piled up"]),
     ("storage/slots/loss_files.rs", &["the loss journal"]),
     ("storage/slots/notes.rs", &["the replacement of the file `slot`"]),
     ("storage/slots/pointers.rs", &["a pointer to a spool root"]),

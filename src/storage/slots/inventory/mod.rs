@@ -1,10 +1,10 @@
 //! An [`Inventory`] has the slots that one destination searches, and answers questions about them.
 //!
-//! A [`Scan`] lists the directories, an [`Entry`] has the facts of one slot, and `claim` says whose it
-//! is. `found` describes slots for warnings and tools, and `contents` counts their records.
-//! `index` spares a scan the orphans that have piled up. `foreign` finds those of other users, and `repair` completes what dead processes have left half
-//! done. This folder may use the files of `slots`, except
-//! `erased`, `scan_throttle`, `workers` and `slot_dirs`.
+//! A [`Scan`] lists the directories, an [`Entry`] has the facts of one slot, and `claim` says whose
+//! it is. `index` spares a scan the orphans that have piled up. `found` describes slots for
+//! warnings and tools, and `contents` counts their records. `foreign` finds those of other users,
+//! and `repair` completes what dead processes have left half done. This folder may use the files of
+//! `slots`, except `erased`, `scan_throttle`, `workers` and `slot_dirs`.
 //!
 //! An inventory may be outdated at once, so it only selects candidates. Whoever acts on a slot
 //! takes its lock and checks again, and each search for orphans to adopt begins with a new scan.
