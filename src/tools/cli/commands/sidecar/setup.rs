@@ -30,7 +30,6 @@ const SIDECAR: Defaults = Defaults {
     options: "level=trace&spool.full=block&spool.sync=batch&ring.bytes_max=1MiB",
     spool_dir: || Some(state_directory()),
 };
-/// The variable in which systemd passes a service's state directories.
 
 /// The destinations by name. The default destination has the empty name.
 pub(crate) type Setup = BTreeMap<String, Destination>;
