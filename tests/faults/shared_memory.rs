@@ -92,7 +92,10 @@ fn new_threads_can_log_when_tmpfs_fills_before_the_rings_grow() {
 fn the_rings_of_all_clients_share_one_budget() {
     let mount = Mount::new(Kind::Tmpfs);
     let env = TestEnv::with_rings_in(mount.dir().join("rings"));
-    let options = format!("codec=gzip&warnings=false&spool.dir={}", env.spool_dir().display());
+    let options = format!(
+        "ring.full=refuse&codec=gzip&warnings=false&spool.dir={}",
+        env.spool_dir().display()
+    );
     let address = reserved_address();
     let clients = [(); 6].map(|()| env.client(&[address], &options));
     let line = Vec::from_iter((0..15_000_u32).map(|it| b'a' + (it * it / 7 % 26) as u8));
@@ -116,7 +119,8 @@ fn the_rings_of_all_clients_share_one_budget() {
 fn a_client_keeps_its_share_beside_rings_that_hold_the_budget_and_names_them() {
     let mount = Mount::new(Kind::Tmpfs);
     let env = TestEnv::with_rings_in(mount.dir().join("rings"));
-    let options = format!("name=shop&codec=gzip&spool.dir={}", env.spool_dir().display());
+    let options =
+        format!("name=shop&ring.full=refuse&codec=gzip&spool.dir={}", env.spool_dir().display());
     let url = env.url(&[reserved_address()], &options);
 
     // What a killed process of another name leaves: a sparse arena that has grown.
