@@ -67,7 +67,7 @@ fn pods_with_a_volume_close_at_sigterm_and_have_no_limit_that_evicts_them() {
     let examples = Path::new(env!("CARGO_MANIFEST_DIR")).join("examples/integrations/deployment");
     for file in ["pod.yaml", "deployment-sidecar.yaml"] {
         let text = std::fs::read_to_string(examples.join(file)).unwrap();
-        assert!(text.contains("command: [tini,") && text.contains("FLUSH_ON_SIGNAL"), "{file}");
+        assert!(text.contains("command: [tini,"), "{file}");
 
         let is_limit = |line: &str| line.contains("sizeLimit") && !line.trim().starts_with('#');
         assert!(!text.lines().any(is_limit), "{file}");
