@@ -30,8 +30,7 @@ const LOCAL: &str = "receivers://srv=";
 
 /// The destination of a slot's records, in a form that can be stored and compared.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[doc(hidden)]
-pub struct Destination {
+pub(crate) struct Destination {
     pub(super) scheme: String,
     pub(super) places: Vec<String>,
     /// For `stdout://` and `stderr://`, identifies the file, pipe or terminal behind the stream
@@ -42,8 +41,7 @@ pub struct Destination {
 /// Decides which orphaned spools a client may adopt: those that were written for its own
 /// destination, even if the list of hosts has changed since.
 #[derive(Clone, Debug)]
-#[doc(hidden)]
-pub struct Adopter {
+pub(crate) struct Adopter {
     pub(super) own: Destination,
     /// The hosts and discovery sources that the destination used before, from
     /// `adoption.former_hosts`.
@@ -129,7 +127,7 @@ impl Destination {
     }
 
     /// Parses a slot's `destination` file. Returns `None` if it is malformed.
-    pub fn parse(text: &str) -> Option<Self> {
+    pub(crate) fn parse(text: &str) -> Option<Self> {
         let local_url = text.strip_prefix(LOCAL).and_then(|url| url.split_once("://"));
         match local_url {
             Some(("file", path)) => Self::local("file", format!("file={path}"), ""),
@@ -174,7 +172,7 @@ impl Destination {
 
     /// Returns the destination's hosts and discovery sources (such as `srv=NAME`), in the syntax of
     /// the `adoption.former_hosts` option.
-    pub fn places(&self) -> &[String] {
+    pub(crate) fn places(&self) -> &[String] {
         &self.places
     }
 
@@ -249,17 +247,17 @@ impl Adopter {
     }
 
     /// Returns the client's own destination.
-    pub fn destination(&self) -> &Destination {
+    pub(crate) fn destination(&self) -> &Destination {
         &self.own
     }
 
     /// Returns whether the client syncs its spool to survive power failures.
-    pub fn outlives_power_cuts(&self) -> bool {
+    pub(crate) fn outlives_power_cuts(&self) -> bool {
         self.outlives_power_cuts
     }
 
     /// Returns whether the client may adopt an orphaned spool whose destination is `left`.
-    pub fn takes(&self, left: &Destination) -> bool {
+    pub(crate) fn takes(&self, left: &Destination) -> bool {
         let own_stream = &self.own.stream;
         let is_own = self.own.shares_url(left)
             && (own_stream.is_empty() || StandardStream::may_adopt(own_stream, &left.stream));
@@ -282,7 +280,7 @@ impl Adopter {
 
     /// Returns whether records logged for a TLS destination would be sent in plain text, without
     /// `adoption.insecure_cleartext` allowing it.
-    pub fn is_downgrade(&self, left: &Destination) -> bool {
+    pub(crate) fn is_downgrade(&self, left: &Destination) -> bool {
         left.is_encrypted() && !self.own.is_encrypted() && !self.may_give_up_encryption
     }
 }

@@ -20,7 +20,6 @@ use std::path::Path;
 
 use zeroize::Zeroizing;
 
-use crate::config::choices::SaslMechanism;
 use crate::config::destination::Destination;
 use crate::config::headers::{HeaderTemplate, SecretSource, is_credential};
 use crate::config::percent::decode;
@@ -176,8 +175,7 @@ fn header_part(header: &HeaderTemplate) -> Option<Part> {
 
 fn sasl_part(settings: &Settings) -> Option<Part> {
     let sasl = &settings.sasl;
-    let has_secret = !matches!(sasl.mechanism, SaslMechanism::None | SaslMechanism::Gssapi);
-    if !has_secret || sasl.token_url.is_some() {
+    if !sasl.has_secret() || sasl.token_url.is_some() {
         return None;
     }
     if let Some(user) = &sasl.username {

@@ -3,7 +3,7 @@
 //! A slot stores them, so that a process that recovers its records encodes them as their writer
 //! would have. The line is a URL query with the names of the options. `redact` is in the arena.
 
-use std::fmt::Write;
+use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 
 use crate::config::choices::{Format, Template, Timestamps};
 use crate::config::percent::decode;
@@ -167,15 +167,9 @@ fn set_word<T: Value>(setting: &mut T, word: &str) {
 }
 
 fn escape(text: &str) -> String {
-    let mut escaped = String::new();
-    for byte in text.bytes() {
-        if byte.is_ascii_graphic() && !b"%&=+".contains(&byte) {
-            escaped.push(char::from(byte));
-        } else {
-            let _infallible = write!(escaped, "%{byte:02X}");
-        }
-    }
-    escaped
+    const ESCAPED: &AsciiSet = &CONTROLS.add(b' ').add(b'%').add(b'&').add(b'=').add(b'+');
+
+    utf8_percent_encode(text, ESCAPED).to_string()
 }
 
 #[cfg(test)]
