@@ -205,13 +205,11 @@ def test_redaction_covers_nested_values_and_named_arguments(format):
         assert log.take_records()[0].text == "tried [REDACTED] and [REDACTED]"
 
 
-def test_the_handler_truncates_but_a_direct_call_refuses():
+def test_the_handler_and_a_direct_call_truncate():
     log, error = logdrive.Client("memory://"), ValueError("x" * 140_000)
     logger_of(logdrive.Handler(log)).error("failed", exc_info=error)
-    with pytest.warns(logdrive.DeliveryWarning, match="record.bytes_max"):
-        assert not log.error("failed", exc_info=error)
-    [record] = log.take_records()
-    assert (record.text, record.attributes["truncated"]) == ("failed", "true")
+    assert log.error("failed", exc_info=error)
+    assert [(it.text, it.attributes["truncated"]) for it in log.take_records()] == [("failed", "true")] * 2
 
 
 def test_the_stdlib_processors_of_structlog_work():

@@ -418,7 +418,7 @@ impl InstanceTally {
         if profile.ending == Ending::Known || profile.is_live {
             return Tail::Known;
         }
-        // Only an end completes a whole run that is not running, whatever the reason for its absence.
+        // Only an end completes a whole run that has stopped, whatever the reason for its absence.
         if scope.period.is_all_time() {
             return Tail::Silent;
         }
