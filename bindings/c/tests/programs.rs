@@ -486,7 +486,7 @@ fn cpp_tells_formats_from_messages_with_names_and_values() {
     for options in [["-std=c++17", "-fsanitize=address"], ["-std=c++20", "-O2"]] {
         let receiver = Receiver::start();
         let program = support::compile("cpp/texts.cpp", &options, receiver.path());
-        support::succeed(Command::new(program).arg(receiver.url()));
+        support::succeed(Command::new(program).arg(receiver.url() + "&record.origin=false"));
         let lines = receiver.lines(&["--format", "json"]);
         let lines = lines.lines().filter(|line| !line.contains("logdrive.refused"));
         let found: Vec<_> =

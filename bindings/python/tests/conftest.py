@@ -107,7 +107,13 @@ class Receiver:
         return [line for line in output.stdout.splitlines() if '"logdrive.refused"' not in line]
 
     def records(self, topic: str = "app-logs") -> list[dict]:
-        return [json.loads(line) for line in self.lines(topic)]
+        """The origin is left out of the attributes where it repeats the members `name` and `host`."""
+        records = [json.loads(line) for line in self.lines(topic)]
+        for record in records:
+            for attribute, member in ("service.name", "name"), ("host.name", "host"):
+                if attribute in record["attributes"] and record["attributes"][attribute] == record.get(member):
+                    del record["attributes"][attribute]
+        return records
 
     def messages(self, topic: str = "app-logs") -> list[str]:
         return [record["value"] for record in self.records(topic)]

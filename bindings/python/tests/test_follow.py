@@ -343,7 +343,7 @@ def test_the_variable_sends_the_log_and_leaves_the_console(programs, receiver):
     records = receiver.records()
     sent = sorted(it["attributes"].get("exception.type", it["value"]) for it in records)
     assert sent == ["basic", "builtins.KeyError", "builtins.ZeroDivisionError", "configured", "forked", "without a handler"]
-    assert {it["attributes"]["service.name"] for it in records} == {"shop"}
+    assert all('"service.name":"shop"' in line for line in receiver.lines())
     receiver.verified()
 
 

@@ -94,7 +94,8 @@ def test_each_name_stands_once_in_an_object_of_json(receiver, log):
     [line] = receiver.lines("headers")
     record = json.loads(line, object_pairs_hook=once)
     assert record["severity"] == "INFO"
-    assert record["attributes"] == {"logger": "app.module", "logger_2": "mine", "severity": "high"}
+    origin = {"service.name": record["name"], "host.name": record["host"]}
+    assert record["attributes"] == {"logger": "app.module", "logger_2": "mine", "severity": "high", **origin}
 
 
 def test_exceptions_and_stacks_are_formatted_in_the_call(client, receiver, log, handler):

@@ -29,7 +29,7 @@ pub fn blocks<'a>(page: &'a str, language: &str) -> Vec<&'a str> {
 }
 
 /// Asserts that `printed` is the text that the page shows, apart from times and IDs. In `shown`,
-/// `...` stands for the rest of a line, or on a line of its own for any number of lines.
+/// `...` stands for any text in a line, or on a line of its own for any number of lines.
 pub fn assert_shown(printed: &str, shown: &str) {
     let printed_lines = Vec::from_iter(printed.lines().map(masked));
     let shown_lines = Vec::from_iter(shown.lines().map(masked));
@@ -42,11 +42,14 @@ fn matches(printed: &[String], shown: &[String]) -> bool {
         return (0..=printed.len()).any(|skipped| matches(&printed[skipped..], later));
     }
     let Some((line, rest)) = printed.split_first() else { return false };
-    let is_equal = match pattern.strip_suffix("...") {
-        Some(start) => line.starts_with(start.trim_end()),
-        None => line == pattern,
-    };
-    is_equal && matches(rest, later)
+    matches_line(line, pattern) && matches(rest, later)
+}
+
+/// Each `...` in `pattern` stands for any text.
+fn matches_line(line: &str, pattern: &str) -> bool {
+    let Some((start, later)) = pattern.split_once("...") else { return line == pattern };
+    let Some(rest) = line.strip_prefix(start.trim_end()) else { return false };
+    (0..=rest.len()).filter_map(|at| rest.get(at..)).any(|rest| matches_line(rest, later))
 }
 
 /// Replaces each varying part of `line` with its shape.

@@ -22,6 +22,8 @@ import java.util.stream.Stream;
 public final class Receiver implements AutoCloseable {
   private static final String TOOL = System.getProperty("logdrive.binary");
   private static final Pattern RECORDS = Pattern.compile("\"records\":(\\d+)");
+  private static final Pattern REPEATED_ORIGIN =
+      Pattern.compile("(\"host\":(\"[^\"]*\"),\"name\":(\"[^\"]*\").*?),?\"service\\.name\":\\3,\"host\\.name\":\\2", Pattern.DOTALL);
 
   private final Path dir;
   private Process process;
@@ -173,9 +175,15 @@ public final class Receiver implements AutoCloseable {
     return lines("text");
   }
 
-  /** All records as JSON, each once, without reports of refused calls. */
+  /**
+   * All records as JSON, each once, without reports of refused calls. The origin is left out of the
+   * attributes where it repeats the members "host" and "name".
+   */
   public List<String> json() throws IOException {
-    return lines("json").stream().filter(line -> !line.contains("\"logdrive.refused\"")).toList();
+    return lines("json").stream()
+        .filter(line -> !line.contains("\"logdrive.refused\""))
+        .map(line -> REPEATED_ORIGIN.matcher(line).replaceFirst("$1"))
+        .toList();
   }
 
   /** The JSON of the one record with this in it. */
