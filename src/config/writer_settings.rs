@@ -18,6 +18,9 @@ const SERVICE_NAMES: [&str; 2] = [SERVICE_NAME, "service"];
 /// Precedes the worker number, which comes last.
 const WORKER_PREFIX: &str = "&worker=";
 
+/// Stands for the line of a slot that has none: how releases without one encoded by default.
+pub(crate) const UNSTATED: &str = "aliases=true";
+
 /// Returns the line for `settings`, which is printable ASCII.
 pub(crate) fn encode(settings: &Settings) -> String {
     let Settings { batch, local, .. } = settings;

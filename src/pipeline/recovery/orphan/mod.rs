@@ -422,10 +422,7 @@ pub(super) fn settings_of_writer(
     destination_info: &DestinationInfo,
     own: &Settings,
 ) -> Arc<Settings> {
-    let mut settings = match line {
-        Some(line) => writer_settings::apply(line, own),
-        None => own.clone(),
-    };
+    let mut settings = writer_settings::apply(line.unwrap_or(writer_settings::UNSTATED), own);
     if let Some(theirs) = &destination_info.redact {
         let ours = own.batch.redact.as_deref().unwrap_or_default();
         settings.batch.redact = Some(format!("{theirs},{ours}"));

@@ -114,7 +114,7 @@ class FormatterBytesTest {
     }
     List<String> documents = Files.readAllLines(dir.resolve("json.log"));
     assertEquals(3, documents.size());
-    assertTrue(documents.stream().allMatch(line -> line.endsWith("\"message\":\"" + message + "\"}")), documents::toString);
+    assertTrue(documents.stream().allMatch(line -> line.contains("\"message\":\"" + message + "\",")), documents::toString);
   }
 
   @ParameterizedTest
