@@ -8,7 +8,7 @@ use super::{Host, LOGDRIVE, field, text};
 use crate::support::test_env;
 
 #[test]
-fn the_script_is_the_service_and_the_interpreter_names_the_spool() {
+fn the_script_is_the_service() {
     let host = Host::new();
     fs::write(host.env.file("shop.sh"), "echo one").unwrap();
     let output = host.command(LOGDRIVE).args(["run", "--", "sh", "shop.sh"]).output().unwrap();
@@ -17,7 +17,6 @@ fn the_script_is_the_service_and_the_interpreter_names_the_spool() {
     assert_eq!(field(&host.records()[0], "service.name"), "shop.sh");
     let found = test_env::cat(&[host.env.receiver_dir(0)], &["--name=shop.sh"]);
     assert!(text(&found).starts_with("one\n"), "{found:?}");
-    assert!(host.env.ring_dir().join("sh").is_dir());
 }
 
 #[test]
@@ -27,6 +26,7 @@ fn verify_finds_the_undelivered_run_of_a_script_by_its_service() {
     let mut run = host.command(LOGDRIVE);
     run.args(["run", "--set=close.deadline=100ms", "--", "sh", "shop.sh"]);
     assert!(run.output().unwrap().status.success());
+    assert!(host.env.ring_dir().join("sh").is_dir(), "the interpreter names the directory");
     host.start_receiver();
 
     let mut verify = host.command(LOGDRIVE);
