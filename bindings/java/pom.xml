@@ -5,7 +5,7 @@
   <modelVersion>4.0.0</modelVersion>
   <groupId>io.logdrive</groupId>
   <artifactId>logdrive</artifactId>
-  <version>0.2.6</version>
+  <version>0.3.0</version>
   <name>logdrive</name>
   <description>Crash-safe, high-throughput log shipping: client, Logback and Log4j 2 appenders, java.util.logging handler, Spring Boot and Dropwizard integrations</description>
   <licenses>

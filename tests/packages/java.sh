@@ -30,7 +30,7 @@ JAVA
   </properties>
   <repositories><repository><id>packages</id><url>file://$repository</url></repository></repositories>
   <dependencies>
-    <dependency><groupId>io.logdrive</groupId><artifactId>logdrive</artifactId><version>0.2.6</version></dependency>
+    <dependency><groupId>io.logdrive</groupId><artifactId>logdrive</artifactId><version>0.3.0</version></dependency>
     <dependency><groupId>${2%%:*}</groupId><artifactId>$(cut -d: -f2 <<<"$2")</artifactId><version>${2##*:}</version></dependency>
   </dependencies>
 </project>

@@ -1,5 +1,5 @@
 # Each release serves the projects of all earlier ones, back to the version in the soname.
-set(PACKAGE_VERSION "0.2.6")
+set(PACKAGE_VERSION "0.3.0")
 if(PACKAGE_FIND_VERSION VERSION_GREATER PACKAGE_VERSION)
   set(PACKAGE_VERSION_COMPATIBLE FALSE)
 elseif(PACKAGE_FIND_VERSION_RANGE)

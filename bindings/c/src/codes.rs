@@ -11,7 +11,7 @@ use logdrive_core::{Code, Severity};
 
 /// The header's release, for `#if`: major * 1000000 + minor * 1000 + patch, so 1.2.3 is 1002003.
 /// Headers before 0.2.5 lack it, and `#if` then takes it as 0.
-pub const LOGDRIVE_VERSION_NUMBER: u32 = 2006;
+pub const LOGDRIVE_VERSION_NUMBER: u32 = 3000;
 
 /// Incremented on incompatible changes, but not when functions are added.
 pub const LOGDRIVE_ABI_VERSION: u32 = 1;

@@ -6,7 +6,7 @@
   <modelVersion>4.0.0</modelVersion>
   <groupId>io.logdrive</groupId>
   <artifactId>logdrive-bench</artifactId>
-  <version>0.2.6</version>
+  <version>0.3.0</version>
 
   <properties>
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>

@@ -49,7 +49,7 @@ spec:
         - name: logdrive
           # Starts before the application and stops after it.
           restartPolicy: Always
-          image: registry.example/logdrive:0.2.6
+          image: registry.example/logdrive:0.3.0
           args:
             - sidecar
             - --to=$(LOGDRIVE_URL)

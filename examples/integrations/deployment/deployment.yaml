@@ -3,7 +3,7 @@
 # the lines of the last moments may be lost then, and `verify` reports that time as UNKNOWN.
 # It logs to the Helm chart's relays, which keep the records while Kafka or the OTLP server is down.
 # Its Dockerfile has this line:
-#   COPY --from=registry.example/logdrive:0.2.6 /usr/local/bin/logdrive /usr/local/bin/
+#   COPY --from=registry.example/logdrive:0.3.0 /usr/local/bin/logdrive /usr/local/bin/
 apiVersion: apps/v1
 kind: Deployment
 metadata:

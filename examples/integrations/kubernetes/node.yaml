@@ -19,7 +19,7 @@ spec:
         - operator: Exists
       containers:
         - name: logdrive
-          image: registry.example/logdrive:0.2.6
+          image: registry.example/logdrive:0.3.0
           # Only root may read the files of other users' pods.
           securityContext: { runAsUser: 0 }
           args:

@@ -26,7 +26,7 @@ spec:
     - name: logdrive
       # Starts before the application and stops after it.
       restartPolicy: Always
-      image: registry.example/logdrive:0.2.6
+      image: registry.example/logdrive:0.3.0
       securityContext:
         allowPrivilegeEscalation: false
         capabilities: { drop: [ALL] }

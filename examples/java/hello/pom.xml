@@ -11,7 +11,7 @@
     <dependency>
       <groupId>io.logdrive</groupId>
       <artifactId>logdrive</artifactId>
-      <version>0.2.6</version>
+      <version>0.3.0</version>
     </dependency>
     <dependency>
       <groupId>ch.qos.logback</groupId>

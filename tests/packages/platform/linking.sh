@@ -36,7 +36,7 @@ rejects() {
     ! configure "$@" && grep -q 'considered but not accepted' configured || { cat configured && return 1; }
 }
 
-version=0.2.6
+version=0.3.0
 IFS=. read -r major minor _ <<<"$version"
 next=$major.$((minor + 1))
 for wanted in '' 0.1 0.2 0.0.1...99.0 "0.0.1...$version"; do finds logdrive "$wanted" lib/liblogdrive.so; done
