@@ -259,7 +259,8 @@ pub extern "C" fn logdrive_renew_identity(client: *mut ClientHandle) -> i32 {
     })
 }
 
-/// Blocks until every record accepted so far is acknowledged or counted as dropped.
+/// Blocks until every record accepted so far is acknowledged or counted as dropped. Outside a
+/// handler, that includes the records that ended child processes have left.
 ///
 /// Returns LOGDRIVE_DEADLINE_EXCEEDED after `deadline_ms`; the records then remain in the spool.
 #[unsafe(no_mangle)]

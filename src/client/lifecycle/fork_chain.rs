@@ -692,7 +692,13 @@ impl ForkChain {
         let start = self.clock.moment();
         let flusher = self.process().and_then(ProcessState::flusher);
         let is_flushed = flusher.is_none_or(|flusher| flusher.request().wait(occasion, go_on));
-        is_flushed && self.flush_inherited(occasion, start, go_on)
+        is_flushed && (self.is_in_signal_handler() || self.flush_inherited(occasion, start, go_on))
+    }
+
+    /// Returns whether the caller may have interrupted `malloc`, which a search for slots needs.
+    fn is_in_signal_handler(&self) -> bool {
+        self.settings.client.behaviour.expects_calls_from_signal_handlers
+            && crate::sys::signal::signals::is_probably_in_handler()
     }
 
     /// The second half of a [`ForkChain::flush`] that began at `start`.

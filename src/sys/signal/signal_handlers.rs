@@ -295,7 +295,7 @@ impl Slot {
 
         // Returning repeats a faulting access, but any other signal must be raised again.
         if !is_fault || !matches!(self.signal, libc::SIGBUS | libc::SIGSEGV) {
-            raise(self.signal);
+            raise_again(self.signal);
         }
     }
 
@@ -421,7 +421,7 @@ extern "C" fn stand_in(signal: c_int, info: *mut siginfo_t, context: *mut c_void
         run_protected(hook);
     }
     set_action(signal, &default_action());
-    raise(signal);
+    raise_again(signal);
 }
 
 fn run_protected(hook: impl FnOnce()) {
@@ -433,6 +433,16 @@ fn run_protected(hook: impl FnOnce()) {
 /// The kernel discards a signal with the default action that is sent to such a process.
 fn is_init_process() -> bool {
     std::process::id() == 1
+}
+
+/// Raises the signal that is being handled, once it has its default action.
+fn raise_again(signal: c_int) {
+    // After `ppoll` or `sigsuspend`, a handler returns to a mask that blocks its signal. A crash
+    // stays pending until the return, so that the core dump shows where it happened.
+    if WITH_STAND_IN.contains(&signal) || STOP_REQUESTS.contains(&signal) {
+        signals::unblock(signal);
+    }
+    raise(signal);
 }
 
 fn raise(signal: c_int) {

@@ -60,14 +60,17 @@ pub(crate) fn discard_raised_with(error: &io::Error) {
         _ => return,
     };
 
+    os::discard_signal(&set_of(signal), signal);
+}
+
+fn set_of(signal: libc::c_int) -> libc::sigset_t {
     let mut set = MaybeUninit::<libc::sigset_t>::uninit();
-    // SAFETY: `sigemptyset` initialises the set, and the signal's number is valid.
-    let set = unsafe {
+    // SAFETY: `sigemptyset` initialises the set, and `sigaddset` checks the signal's number.
+    unsafe {
         libc::sigemptyset(set.as_mut_ptr());
         libc::sigaddset(set.as_mut_ptr(), signal);
         set.assume_init()
-    };
-    os::discard_signal(&set, signal);
+    }
 }
 
 impl Drop for Blocked {
@@ -152,6 +155,23 @@ pub(crate) fn in_handler() -> InHandler {
         }
     }
     verdict
+}
+
+/// Like [`in_handler`] with the result `Probably`, but also for the handler of a crash.
+pub(crate) fn is_probably_in_handler() -> bool {
+    let is_being_handled = |signal| {
+        let has_handler = |action: libc::sigaction| action.sa_sigaction != libc::SIG_DFL;
+        is_blocked(signal) && action_of(signal).is_some_and(has_handler)
+    };
+
+    [libc::SIGSEGV, libc::SIGABRT].into_iter().any(is_being_handled)
+        || in_handler() == InHandler::Probably
+}
+
+/// Unblocks `signal` in the calling thread.
+pub(super) fn unblock(signal: libc::c_int) {
+    // SAFETY: the set is initialised, and a null pointer means that the old mask is not wanted.
+    unsafe { libc::pthread_sigmask(libc::SIG_UNBLOCK, &set_of(signal), std::ptr::null_mut()) };
 }
 
 pub(in crate::sys) fn is_blocked(signal: libc::c_int) -> bool {
