@@ -11,6 +11,7 @@ import contextlib
 import json
 import os
 import pathlib
+import re
 import shutil
 import signal
 import socket
@@ -45,6 +46,16 @@ def assert_limit(is_met: bool, measured: str) -> None:
     assert "::test_timed_" in os.environ["PYTEST_CURRENT_TEST"], "start the test's name with test_timed_"
     if os.environ.get("TEST_TIMING") == "1":
         assert is_met, f"a limit is not met: {measured}"
+
+
+def without_invalid_reports(lines: list[bytes]) -> tuple[list[bytes], int]:
+    """Returns a file's other lines, and how many invalid calls its loss reports admit in the end.
+
+    The number and the places of those reports depend on timing.
+    """
+    reports = [re.search(rb"has refused (\d+) records? in total \(invalid\)", line) for line in lines]
+    others = [line for line, report in zip(lines, reports, strict=True) if report is None]
+    return others, max((int(report[1]) for report in reports if report), default=0)
 
 
 def closing_threads() -> set[str]:
@@ -142,7 +153,8 @@ class Receiver:
         )
         assert output.stdout, output.stderr
         verdict = json.loads(output.stdout)
-        assert verdict["verdict"] in ("complete", "lost", "unknown") and verdict["missing"] == 0, verdict
+        # pytest would shorten a message that is no string.
+        assert verdict["verdict"] in ("complete", "lost", "unknown") and verdict["missing"] == 0, output.stdout
         return verdict
 
 

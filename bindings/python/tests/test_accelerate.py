@@ -18,6 +18,7 @@ import types
 from unittest import mock
 
 import pytest
+from conftest import without_invalid_reports
 
 import logdrive
 
@@ -320,11 +321,14 @@ def test_the_output_and_the_errors_are_the_same(tmp_path, query, options):
             log_everything(app.log)
         instance = app.handler.target.stats()["instance"]
         assert app.handler.target.close()
-        return path.read_text(errors="replace").replace(instance, "").splitlines(), app.seen
+        lines, invalid = without_invalid_reports(path.read_bytes().replace(instance.encode(), b"").splitlines())
+        return lines, app.seen, invalid
 
-    lines, errors = run(False)
-    assert len(lines) > 15 and len(errors) >= 7 and ("2023-11-14T22:13:20.123" in lines[0] or "1700000000123456" in lines[0])
-    assert run(True) == (lines, errors)
+    lines, errors, invalid = run(False)
+    assert len(lines) > 15 and len(errors) >= 7 and (b"2023-11-14T22:13:20.123" in lines[0] or b"1700000000123456" in lines[0])
+    # The calls that cannot be formatted. The records of the other errors are written.
+    assert invalid == 7
+    assert run(True) == (lines, errors, invalid)
 
 
 def test_the_rate_limit_tells_call_sites_apart():

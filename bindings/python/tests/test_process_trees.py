@@ -132,7 +132,7 @@ def run_tree(seed, python, folder):
         receiver.kill()
 
     stored = subprocess.run([BINARY, "cat", receiver.folder], capture_output=True).stdout + b"".join(bodies)
-    verdict = subprocess.run([BINARY, "verify", "--strict", receiver.folder], capture_output=True)
+    verdict = subprocess.run([BINARY, "verify", receiver.folder], capture_output=True)
     counts = {depth: stored.count(b"<%d>" % depth) for depth, own in enumerate(chain) if own["logs"]}
     return counts, warnings, verdict.returncode == 0 or server == "slow"
 

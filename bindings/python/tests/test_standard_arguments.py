@@ -325,8 +325,10 @@ def test_the_adapters_of_structlog_and_loguru_write_in_the_call(tmp_path: Path) 
 
 
 def test_without_the_native_module_the_file_stays_as_it_is(tmp_path: Path) -> None:
-    source = "import sys; sys.modules['logdrive._native'] = None\n" + BASIC % "filename='app.log', filemode='w'"
-    source += "logdrive.Handler('app.log', 'a', 4096, 3)\n"
-    _, printed, files = outcome(tmp_path / "ours", source, "logdrive")
+    source = "import sys; sys.modules['logdrive._native'] = None\n" + BASIC % "filename='app.log', filemode='w', fail_fast=False"
+    source += "logdrive.Handler('app.log', 'a', 4096, 3, fail_fast=False)\n"
+    source += "try: logdrive.basicConfig(filename='app.log', filemode='w')\nexcept logdrive.UnavailableError: print('raised')\n"
+    output, printed, files = outcome(tmp_path / "ours", source, "logdrive")
+    assert output == b"raised\n"
     assert "INFO order for Zoë" in printed.decode()
     assert files == {"app.log": b"earlier\n"}

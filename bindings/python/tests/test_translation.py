@@ -14,7 +14,7 @@ from typing import Any
 from unittest import mock
 
 import pytest
-from conftest import Programs, Receiver
+from conftest import Programs, Receiver, without_invalid_reports
 from test_accelerate import Shouting, accelerated, native_clock, records_created
 
 import logdrive
@@ -91,13 +91,18 @@ def test_generated_formats_and_records(tmp_path: Path, berlin: None, is_accelera
         return log, errors
 
     own = logging.FileHandler(tmp_path / "own.log", encoding="utf-8", errors="backslashreplace")
+    error_count = 0
     with logdrive.Client(f"file://{tmp_path}/app.log?{query.format(folder=tmp_path)}") as client, accelerated(is_accelerated):
         for seed in range(150):
             (_, expected), (log, errors) = (write(handler, seed) for handler in (own, logdrive.Handler(client)))
             assert errors == expected, seed
+            error_count += len(errors)
             assert not is_accelerated or logdrive.why_not_accelerated(log) is None, seed
     own.close()
-    assert (tmp_path / "app.log").read_bytes().split(b"\n") == (tmp_path / "own.log").read_bytes().split(b"\n")
+
+    lines, invalid = without_invalid_reports((tmp_path / "app.log").read_bytes().split(b"\n"))
+    assert lines == (tmp_path / "own.log").read_bytes().split(b"\n")
+    assert invalid == error_count
 
 
 class Pair:
