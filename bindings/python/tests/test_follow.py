@@ -355,7 +355,7 @@ def test_without_the_variable_nothing_is_imported(programs, down):
 def test_an_invalid_variable_costs_one_line(programs):
     source = "import logging; logging.error('first'); logging.error('second')"
     ended = run(programs, source, PYTHON_LOGDRIVE_URL="nonsense://", PYTHONWARNINGS="error")
-    first, warning, second = ended.stderr.splitlines()
+    warning, first, second = ended.stderr.splitlines()
     assert (ended.returncode, first, second) == (0, "ERROR:root:first", "ERROR:root:second")
     assert warning.startswith("logdrive: no records are sent to PYTHON_LOGDRIVE_URL: ")
 

@@ -7,7 +7,7 @@ import subprocess
 import sys
 
 import pytest
-from conftest import PATIENCE_SECONDS
+from conftest import PATIENCE_SECONDS, wait_until
 from test_follow import run
 
 import logdrive
@@ -99,9 +99,73 @@ def test_a_call_replaces_a_variable_that_was_set_for_subprocesses_in_silence(pro
         import logging, os, sys
         os.environ["PYTHON_LOGDRIVE_URL"] = sys.argv[1]
         import logdrive
+        logging.basicConfig()
         logdrive.follow(sys.argv[2])
         logging.warning("order")
     """
     other = receiver.url("children")
     ended = run(programs, source, other, receiver.url(), PYTHON_LOGDRIVE_URL="" if is_late else other)
     assert (receiver.messages(), "has replaced" in ended.stderr) == (["order"], not is_late)
+
+
+def url_with_backlog(programs, receiver):
+    """Returns the URL of a run that was killed before it could send its record."""
+    url = receiver.url(name="shop").replace("linger=1ms", "linger=10s")
+    run(programs, "import logging, os; logging.error('last'); os.kill(os.getpid(), 9)", PYTHON_LOGDRIVE_URL=url)
+    return url
+
+
+@pytest.mark.parametrize(
+    "source",
+    [
+        "__import__('logging').basicConfig()",
+        "import logging",
+        "from logging import getLogger; log = getLogger('shop')",
+    ],
+)
+def test_a_run_that_logs_nothing_delivers_the_backlog(programs, receiver, source):
+    ended = run(programs, source, PYTHON_LOGDRIVE_URL=url_with_backlog(programs, receiver))
+    assert (ended.returncode, receiver.messages()) == (0, ["last"])
+
+
+@pytest.mark.parametrize("is_late", [False, True])
+def test_an_idle_run_delivers_the_backlog(programs, receiver, is_late):
+    source = "import logging, sys; logging.basicConfig(); import logdrive; sys.stdin.read()"
+    variables = os.environ | {"PYTHONPATH": str(SITE), "PYTHON_LOGDRIVE_URL": url_with_backlog(programs, receiver)}
+    with subprocess.Popen([sys.executable, *["-S"] * is_late, "-c", source], stdin=subprocess.PIPE, env=variables):
+        wait_until(lambda: receiver.messages() == ["last"], "the backlog has arrived")
+
+
+def test_a_program_whose_libraries_alone_know_logging_opens_no_client(programs):
+    source = "import asyncio; asyncio.log.logger.addHandler(asyncio.log.logging.NullHandler())"
+    # A client would warn of this URL.
+    ended = run(programs, source, PYTHON_LOGDRIVE_URL="nonsense://")
+    assert (ended.returncode, ended.stderr) == (0, "")
+
+
+@pytest.mark.parametrize(("end", "status"), [("os._exit(7)", 7), ("os.execlp('true', 'true')", 0), ("os.execlpe('true', 'true', os.environ)", 0)])
+def test_an_end_without_exit_handlers_delivers(programs, receiver, end, status):
+    url = receiver.url().replace("linger=1ms", "linger=10s")
+    ended = run(programs, f"import logging, os; logging.warning('last'); {end}", PYTHON_LOGDRIVE_URL=url)
+    assert (ended.returncode, ended.stderr, receiver.messages()) == (status, "WARNING:root:last\n", ["last"])
+    assert receiver.verified()["complete"]
+
+
+def test_a_failure_without_exit_handlers_ships_the_flight_recorder(programs, receiver):
+    source = "import logging, os; logging.basicConfig(level='DEBUG'); logging.debug('cause'); os._exit(1)"
+    run(programs, source, PYTHON_LOGDRIVE_URL=receiver.url(level="info", recorder="debug"))
+    assert "cause" in receiver.messages()
+
+
+def test_a_program_logs_on_after_a_failed_exec(programs, receiver):
+    source = """
+        import contextlib, logging, os, pickle
+        assert pickle.loads(pickle.dumps(os._exit)) is os._exit
+        logging.warning("before")
+        with contextlib.suppress(FileNotFoundError):
+            os.execl("/absent", "absent")
+        logging.warning("after")
+    """
+    run(programs, source, PYTHON_LOGDRIVE_URL=receiver.url())
+    assert sorted(receiver.messages()) == ["after", "before"]
+    assert receiver.verified()["complete"]

@@ -10,6 +10,7 @@ import time
 from collections.abc import Callable
 
 from logdrive import (
+    _abrupt_exit,
     _environment,
     _events,
     _exit,
@@ -20,6 +21,7 @@ from logdrive import (
     _observing,
     _originals,
     _passing,
+    _set_up,
     _uncaught,
     _warnings,
     _workers,
@@ -105,8 +107,9 @@ def follow(url: str | None = None, *, required: bool = True, **options: Any) -> 
     if current is None:
         return follower
 
+    is_unused = _is_unused_late_start(current)
     current._close_unless_stalled()
-    if current._address != follower._address and not is_first_call and not _is_unused_late_start(current):
+    if current._address != follower._address and not is_first_call and not is_unused:
         follower._open().warn(f"follow has replaced {current._address} with {follower._address}; use only one URL")
     return follower
 
@@ -114,16 +117,40 @@ def follow(url: str | None = None, *, required: bool = True, **options: Any) -> 
 def _is_unused_late_start(follower: Follower) -> bool:
     """A program that sets the variable itself may mean it only for its subprocesses."""
     was_set_at_start = getattr(sys.modules.get("_logdrive_start"), "_has_run", False)
-    return follower is _of_variable and follower._output is None and not was_set_at_start
+    return follower is _of_variable and not follower._has_logged() and not was_set_at_start
 
 
 def start_from_variable() -> None:
     """Runs at the import, often at the interpreter's start. The client opens later, when the program is known."""
     global _of_variable
     url = _environment.variable(_VARIABLE)
-    if url and _observing.follower is None:
-        _of_variable = Follower(url, {})
-        _start(_of_variable)
+    if not url or _observing.follower is not None:
+        return
+
+    _of_variable = Follower(url, {})
+    _start(_of_variable)
+
+    # Only an open client delivers the backlog of an earlier run, and this run may log nothing.
+    _set_up.when_handler_added(_current_output)
+    atexit.register(_open_for_script)
+    _abrupt_exit.watch(_close_for_abrupt_exit)
+
+
+def _open_for_script() -> None:
+    if _observing.follower is _of_variable and _set_up.main_uses_logging():
+        _current_output()
+
+
+def _close_for_abrupt_exit(status: int) -> None:
+    """A program that knows nothing of logdrive cannot close the client itself."""
+    current = _observing.follower
+    if current is None or current is not _of_variable or current._output is None:
+        return
+
+    client = current._take_client()
+    if status:
+        client.dump()
+    client.close()
 
 
 class Follower:
@@ -164,6 +191,16 @@ class Follower:
         if self._output is None:
             self._output = _Output(self._url, **self._options)
         return self._output
+
+    def _has_logged(self) -> bool:
+        return self._output is not None and bool(self._output.target.stats().get("accepted"))
+
+    def _take_client(self) -> Client:
+        """Returns the client, to be closed. A later record, as of a finalizer or after a failed `exec`, opens another."""
+        client = self.client
+        self._output = None
+        _observing.withdraw_shortcut()
+        return client
 
     def _is_set(self, option: str) -> bool:
         keyword = option.replace(".", "_")
@@ -322,8 +359,7 @@ def _arguments_for_worker() -> tuple[str, dict[str, Any], bool, bool] | None:
 
     output = current._output
     warns = output is not None and output.target._warns
-    has_logged = output is not None and bool(output.target.stats().get("accepted"))
-    return current._url, current._options, warns, has_logged
+    return current._url, current._options, warns, current._has_logged()
 
 
 def _start_in_worker(url: str, options: dict[str, Any], has_parent_logged: bool) -> None:
@@ -351,14 +387,10 @@ def _leave_to_parent_if_stalled() -> None:
     if current is None or not current._is_inherited or current._output is None:
         return
 
-    client = current.client
-    if client._flush_unless_stalled():
+    if current.client._flush_unless_stalled():
         return
 
-    # A later record, such as that of a finalizer, opens another client.
-    current._output = None
-    _observing.withdraw_shortcut()
-
+    client = current._take_client()
     may_be_slow = current._is_set("close.deadline") and not any(it["problems"] for it in client.health())
     client.close(_SLOW_SERVER_SECONDS if may_be_slow else 0)
 

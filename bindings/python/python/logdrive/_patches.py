@@ -18,6 +18,8 @@ stays unless its end is listed:
 * `add_to_config`: an entry in `_config` of its processes, for `follow`.
 * `add_finder`: the first entry of `sys.meta_path`, for `follow`, which waits for the imports of
   `multiprocessing`, `code`, exceptiongroup, loguru and structlog.
+* ADD_HANDLER: `logging.Logger.addHandler`, for `PYTHON_LOGDRIVE_URL`, until the program's log has a handler.
+* ABRUPT_EXIT: `os._exit`, `os.execv` and `os.execve`, for `PYTHON_LOGDRIVE_URL`.
 * SIGNAL: `_signal.signal`, for any client.
 * UVICORN: the name `signal` in `uvicorn.server`, for any client.
 * UWSGI: `uwsgi.post_fork_hook`, for a handler in the master of uWSGI.
@@ -124,6 +126,8 @@ FACTORY: Callable[[Any], None] = logging.setLogRecordFactory
 EXCEPTIONS = Patch()
 CONSOLES = Patch()
 BOOTSTRAP = Patch()
+ADD_HANDLER = Patch()
+ABRUPT_EXIT = Patch()
 SIGNAL = Patch()
 UVICORN = Patch()
 UWSGI = Patch()
