@@ -26,6 +26,11 @@ fn check(arguments: &str, options: &str) {
     for line in std::fs::read_to_string(dir.path().join("log")).unwrap().lines() {
         let document = serde_json::from_str::<Value>(line).unwrap();
         let message = document["message"].as_str().unwrap();
+        // A handler's call is refused if it interrupts a slow one.
+        if message.starts_with("logdrive: ") && message.ends_with("in total (reentrant)") {
+            continue;
+        }
+
         assert_eq!(document["logger"], "child", "{line}");
         if message == "handler" {
             from_handlers += 1;

@@ -110,6 +110,7 @@ fn check_outputs(template: &mut Command) {
         let typed = |vector: &Value, found: &Value| same(&as_json(vector), found);
         check(via_receiver(program, "kafka", "ecs"), typed);
         check(via_receiver(program, "receivers", "otel"), typed);
+        check(via_receiver(program, "receivers", "json"), typed);
         check(via_json_lines(program, "http"), typed);
         check(via_json_lines(program, "elasticsearch"), typed);
         // OTLP's integers are signed.
@@ -118,7 +119,6 @@ fn check_outputs(template: &mut Command) {
             _ => same(vector, found),
         });
         check(via_receiver(program, "receivers", "text"), matches_text);
-        check(via_receiver(program, "receivers", "json"), matches_text);
         check(via_syslog(program), matches_text);
     }
 }
@@ -257,7 +257,7 @@ fn via_syslog(program: Program<'_>) -> Records {
         }
         frames
     });
-    program("syslog", &address.to_string(), "&lanes=1");
+    program("syslog", &address.to_string(), "&lanes=1&record.origin=false");
     std::io::Write::write_all(&mut TcpStream::connect(address).unwrap(), END).unwrap();
     let frames = thread.join().unwrap();
     let (mut rest, mut records) = (&frames[..], Records::new());
