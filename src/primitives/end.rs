@@ -34,6 +34,7 @@
 //! covers the kill of a `logdrive run`, whose pipes may have held lines.
 
 use std::fmt;
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use crate::primitives::checksum::crc32c;
@@ -53,6 +54,8 @@ const WORD_BYTES_MAX: usize = 255;
 const REASONS_MAX: usize = 16;
 /// The most servers that an end names.
 const SERVERS_MAX: usize = 8;
+/// The hash of a discovery source, whose servers are unknown.
+pub(crate) const DISCOVERED: u32 = 0;
 /// The highest count that is accepted, so that sums cannot overflow.
 const COUNT_MAX: u64 = 1 << 62;
 /// The field of refusals if there are none, and of an unknown time.
@@ -293,8 +296,26 @@ impl fmt::Display for End {
 ///
 /// With them, `verify` can tell whether a slot is meant for the receivers that it reads. Those do
 /// not know by which addresses, relays and load balancers they are reached.
+///
+/// The upper half is the port. The lower half is a hash of the IP address, or 0 for a host name,
+/// which may stand for any address.
 pub(crate) fn server_hashes(places: &[String]) -> Vec<u32> {
-    places.iter().take(SERVERS_MAX).map(|place| crc32c(place.as_bytes())).collect()
+    let hash = |place: &String| {
+        let port = place.rsplit_once(':').and_then(|(_, port)| port.parse::<u16>().ok());
+        let Some(port) = port else { return DISCOVERED };
+
+        let address = place.parse::<SocketAddr>().ok().map(|it| it.ip().to_canonical());
+        let address = address.map_or(0, |ip| (crc32c(ip.to_string().as_bytes()) as u16).max(1));
+        u32::from(port) << 16 | u32::from(address)
+    };
+    places.iter().take(SERVERS_MAX).map(hash).collect()
+}
+
+/// Returns whether two of the [`server_hashes`] may be spellings of one address.
+#[cfg(feature = "cli")]
+pub(crate) fn may_be_same_server(one: u32, other: u32) -> bool {
+    let has_name = one as u16 == 0 || other as u16 == 0;
+    one == other || (has_name && one >> 16 == other >> 16)
 }
 
 /// Returns `text` as one field of visible ASCII characters.
@@ -311,6 +332,22 @@ mod tests {
 
     fn end(kind: EndKind, records: u64) -> End {
         End { records, ..End::new(INSTANCE, kind, "shop web1") }
+    }
+
+    #[test]
+    #[cfg(feature = "cli")]
+    fn servers_differ_only_by_their_ports_or_ip_addresses() {
+        for (one, other, expected) in [
+            ("127.0.0.1:1", "127.0.0.1:1", true),
+            ("127.0.0.1:1", "localhost:1", true),
+            ("logs:1", "[::1]:1", true),
+            ("logs:1", "logs.example:1", true),
+            ("logs:1", "logs:2", false),
+            ("127.0.0.1:1", "127.0.0.2:1", false),
+        ] {
+            let hashes = server_hashes(&[one.to_owned(), other.to_owned()]);
+            assert_eq!(may_be_same_server(hashes[0], hashes[1]), expected, "{one} {other}");
+        }
     }
 
     #[test]

@@ -10,7 +10,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::{fs, io, slice};
 
-use crate::config::option_in_url;
+use crate::config::{option_in_url, writer_settings};
 use crate::primitives::shell;
 use crate::record::line;
 use crate::storage::slots;
@@ -308,9 +308,16 @@ pub(crate) fn inside_root(dir: &Path, root: &Path) -> String {
     format!("{} is inside a spool directory; use {}", dir.display(), root.display())
 }
 
-/// Returns whether `name` is that of the slot, or of the client whose destination it belongs to.
+/// Returns whether `name` is that of the slot, of the client whose destination it belongs to, or
+/// the [`reported_name`].
 pub(crate) fn has_name(slot: &FoundSlot, name: &str) -> bool {
-    slot.name == name || slot.service() == name
+    slot.name == name || slot.service() == name || reported_name(slot) == name
+}
+
+/// Returns the name under which receivers know the run of `slot`.
+pub(crate) fn reported_name(slot: &FoundSlot) -> String {
+    let program = slot.notes.settings.as_deref().and_then(writer_settings::program);
+    program.unwrap_or_else(|| slot.service().to_owned())
 }
 
 /// Lists the names of `slots`, which `--name` has excluded, since it may be misspelled.

@@ -34,4 +34,16 @@ fn verify_finds_the_undelivered_run_of_a_script_by_its_service() {
     verify.args(["verify", "--json", "--name=shop.sh"]).arg(host.env.receiver_dir(0));
     let found: Value = serde_json::from_slice(&verify.output().unwrap().stdout).unwrap();
     assert_eq!(found["instances"].as_array().map(Vec::len), Some(1), "{found}");
+
+    // `verify` advises these commands.
+    let tool = |arguments: &[&str]| {
+        let mut command = host.command(LOGDRIVE);
+        command.env("LOGDRIVE_RING_DIR", host.env.ring_dir());
+        command.args(arguments).arg("--name=shop.sh").output().unwrap()
+    };
+    assert!(text(&tool(&["spool", "--records"]).stdout).contains("one"));
+    let redirected = tool(&["drain", "--to", &host.env.url(&[host.address], "")]);
+    assert!(text(&redirected.stderr).contains("pass --name sh"), "{redirected:?}");
+    assert!(tool(&["drain"]).status.success());
+    assert_eq!(host.messages()[0], "one");
 }

@@ -274,6 +274,15 @@ fn jobs<'a>(
     is_chosen: bool,
     attempts: &mut Attempts,
 ) -> Result<Vec<Job<'a>>, Box<dyn Error>> {
+    // A client adopts every spool of its name, whichever program has written it.
+    if let (Some(name), Some(_)) = (&arguments.name, &arguments.to)
+        && let Some(slot) = selected.iter().find(|it| it.name != *name && it.service() != name)
+    {
+        let shared = slot.service();
+        let problem = format!("{name} shares the spools of `{shared}` with other programs");
+        return Err(format!("{problem}; to redirect them all, pass --name {shared}").into());
+    }
+
     let mut orphans = Vec::new();
     for slot in selected.iter().filter(|slot| slot.owner == Owner::Dead) {
         let is_given =
@@ -307,6 +316,10 @@ fn jobs<'a>(
             Ok(mut config) => {
                 let (service, key) = (group[0].service(), arguments.key.as_deref());
                 config.adapt_to(ClientKind::Drain { service, key });
+                // Only relays and early releases store no settings, and both apply the aliases.
+                if group.iter().all(|slot| slot.notes.settings.is_none()) {
+                    config.load_environment([("LOGDRIVE_ALIASES", "true")])?;
+                }
                 jobs.push(Job { config, group });
             }
             Err(error) => note(attempts, &group, &Attempt::Failed(error.to_string())),

@@ -3,15 +3,14 @@
 
 use std::collections::BTreeSet;
 
-use crate::config::writer_settings;
 use crate::outputs::transport::host;
 use crate::primitives::clock::unix_ms;
-use crate::primitives::end::server_hashes;
+use crate::primitives::end::{DISCOVERED, may_be_same_server, server_hashes};
 use crate::primitives::ids::InstanceId;
 use crate::record::line;
 use crate::storage::inspect::spool;
 use crate::storage::slots::{Contents, FoundSlot, Owner};
-use crate::tools::cli::finder::Finder;
+use crate::tools::cli::finder::{Finder, reported_name};
 use crate::tools::inspect::account::InstanceAccount;
 use crate::tools::inspect::verification::profile::{Ending, Profile, Tail};
 use crate::tools::inspect::verification::verifier::Verifier;
@@ -23,24 +22,20 @@ pub(super) fn dead_runs() -> BTreeSet<InstanceId> {
     slots.iter().filter(|slot| slot.owner == Owner::Dead).map(|slot| slot.instance).collect()
 }
 
-/// Adds an instance with an unknown end for each unheard run of the service `name`. Without a name,
-/// the services are those that the receivers know.
+/// Adds an instance with an unknown end for each unheard run of the service `name`, or of any.
 pub(super) fn add_unheard(judgement: &mut Judgement, verifier: &Verifier<'_>, name: Option<&str>) {
     let Judgement { period, account, profiles, .. } = judgement;
-    let names = match name {
-        Some(name) => BTreeSet::from([name.to_owned()]),
-        None => profiles.iter().map(|profile| profile.name.clone()).collect(),
-    };
+    let heard = profiles.len();
     let host = line::plain(host::own_name().unwrap_or_default().as_bytes());
 
     for slot in Finder::for_service(None).slots() {
-        let service = service_of(&slot);
-        if !names.contains(&service) {
+        let service = reported_name(&slot);
+        if name.is_some_and(|name| name != service) {
             continue;
         }
 
         let is_heard_of = account.instances.iter().any(|of| of.instance == slot.instance);
-        if is_heard_of || !is_for_these_receivers(&slot, profiles) {
+        if is_heard_of || !may_be_for_these_receivers(&slot, &profiles[..heard], name) {
             continue;
         }
 
@@ -59,22 +54,26 @@ pub(super) fn add_unheard(judgement: &mut Judgement, verifier: &Verifier<'_>, na
     }
 }
 
-/// Returns the name under which receivers know the run of `slot`.
-fn service_of(slot: &FoundSlot) -> String {
-    let program = slot.notes.settings.as_deref().and_then(writer_settings::program);
-    program.unwrap_or_else(|| slot.service().to_owned())
-}
+/// Returns whether `slot` may be meant for the receivers that have heard of the runs in `profiles`.
+/// If its addresses cannot be compared, it counts only for a service that is being verified.
+fn may_be_for_these_receivers(slot: &FoundSlot, profiles: &[Profile], name: Option<&str>) -> bool {
+    let service = reported_name(slot);
+    let of_service = Vec::from_iter(profiles.iter().filter(|profile| profile.name == service));
+    let is_verified = name.is_some() || !of_service.is_empty();
 
-/// Returns false for a slot with other addresses than those by which the runs of its service, among
-/// `profiles`, have reached these receivers.
-fn is_for_these_receivers(slot: &FoundSlot, profiles: &[Profile]) -> bool {
-    let Some(destination) = &slot.destination else { return slot.has_lost_spool() };
-    let service = service_of(slot);
-    let of_service = profiles.iter().filter(|profile| profile.name == service);
-    let known = BTreeSet::from_iter(of_service.flat_map(|profile| &profile.servers));
+    let Some(destination) = &slot.destination else { return is_verified && slot.has_lost_spool() };
+    if !destination.is_receivers() {
+        return false;
+    }
 
-    let is_known = server_hashes(destination.places()).iter().any(|hash| known.contains(hash));
-    destination.is_receivers() && (is_known || known.is_empty())
+    let own = server_hashes(destination.places());
+    let mut known = profiles.iter().flat_map(|profile| &profile.servers);
+    if known.any(|known| own.iter().any(|own| may_be_same_server(*own, *known))) {
+        return true;
+    }
+
+    let usual = Vec::from_iter(of_service.iter().flat_map(|profile| &profile.servers).copied());
+    is_verified && (usual.is_empty() || usual.contains(&DISCOVERED) || own.contains(&DISCOVERED))
 }
 
 /// Returns whether the run of `slot` may have logged in `period`. When it ended is not recorded.
