@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use crate::Host;
 use crate::api_server::ApiServer;
 use crate::support::listeners::Metrics;
-use crate::support::{certificates, process_loopback_ip, reserved_address, wait};
+use crate::support::{certificates, is_ready, process_loopback_ip, reserved_address, wait};
 
 const APP: &str = "pod_labels.app";
 
@@ -124,6 +124,32 @@ fn an_opt_out_holds_through_an_outage_of_the_server() {
     assert_eq!(host.record("public")["attributes"][APP], "web");
     wait::until("the line is filtered", || metrics.sum("records_filtered_total") == 1);
     host.stop();
+}
+
+#[test]
+fn a_stop_reports_the_deleted_log_that_still_waits_for_the_server() {
+    for flags in [&[][..], &["--drain-on-exit", "--set=close.deadline=3s"]] {
+        let mut host = Host::new();
+        let server = ApiServer::start(process_loopback_ip(), &host.log(""));
+        host.write_pod_log("shop_web_1", "held");
+        let metrics = reserved_address();
+        let mut command = command(&host, &server, "node-1");
+        command.args(flags).arg(format!("--metrics={metrics}")).stderr(Stdio::piped());
+        host.sidecar = Some(command.spawn().unwrap());
+
+        wait::until("it serves metrics", || is_ready(metrics).is_some());
+        let metrics = Metrics(metrics);
+        let _unanswered = server.request("Bearer first");
+        wait::until("the log is open", || metrics.sum("files_unread_bytes") > 0);
+        std::fs::remove_dir_all(host.log("pods/shop_web_1")).unwrap();
+        host.signal("-TERM");
+
+        let output = host.sidecar.take().unwrap().wait_with_output().unwrap();
+        let log = String::from_utf8(output.stderr).unwrap();
+        assert_eq!(output.status.code(), Some(1), "{log}");
+        assert!(log.contains("stopped before the API server said"), "{log}");
+        assert!(log.contains("1 record lost") && !log.contains("check the destination"), "{log}");
+    }
 }
 
 #[test]

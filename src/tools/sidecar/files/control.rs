@@ -33,6 +33,15 @@ pub(crate) enum Finish {
     Everything,
 }
 
+/// The files whose lines still waited for the API server when reading stopped.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Unresolved {
+    /// Those that the next run can read.
+    pub(crate) kept: u64,
+    /// Those that were deleted, and have been reported as lost.
+    pub(crate) lost: u64,
+}
+
 #[derive(Default)]
 struct Commands {
     rules: Option<Vec<Rule>>,
@@ -48,6 +57,8 @@ pub(super) struct Status {
     pub(crate) problem: Option<String>,
     pub(crate) is_finished: bool,
     pub(crate) starts: Vec<String>,
+    /// `None` until the source has seen [`Control::stop`].
+    pub(crate) unresolved: Option<Unresolved>,
     untaken_loss: FileLoss,
     /// Whether lines may have been missed for good since the last tick.
     has_missed: bool,
@@ -112,6 +123,11 @@ impl Control {
     /// Stops reading.
     pub(crate) fn stop(&self) {
         self.commands.lock().is_stopped = true;
+    }
+
+    /// Returns `None` until the source has stopped.
+    pub(crate) fn unresolved(&self) -> Option<Unresolved> {
+        self.status.lock().unresolved
     }
 
     /// Why some or all of the files are not being shipped.

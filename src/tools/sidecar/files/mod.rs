@@ -287,6 +287,9 @@ impl RecordSource for Files {
         let now = Now::of(self.clock);
         if let Some(tailer) = self.running() {
             tailer.maintain(now);
+        } else if self.control.is_stopped() && self.control.unresolved().is_none() {
+            let unresolved = self.tailer.as_mut().map(|tailer| tailer.give_up_unresolved(now));
+            self.control.update(|status| status.unresolved = Some(unresolved.unwrap_or_default()));
         }
         self.tell_pauses();
     }

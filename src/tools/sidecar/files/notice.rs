@@ -8,6 +8,13 @@ use crate::sys::fs::file::effective_user;
 use crate::tools::sidecar::files::fingerprint::Head;
 use crate::tools::sidecar::files::table::GENERATIONS_MAX;
 
+const WHY_LOST: &str = "the file was deleted or truncated and no rotated copy was found; keep \
+    rotated files longer, or name their directory with --archives";
+const WHY_GIVEN_UP: &str = "the file was deleted, and keeping it open would exceed \
+    --deleted-bytes-max; check the destination, or raise that limit or spool.bytes_max";
+const WHY_NO_POD: &str = "the file was deleted, and the sidecar stopped before the API server said \
+    whether its pod has opted out";
+
 /// The content of files that was lost before it was read.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct FileLoss {
@@ -33,6 +40,11 @@ pub(crate) enum Notice {
     },
     /// Like `Lost`, for a deleted file that was closed because of `deleted_bytes_max`.
     GivenUp {
+        offset: u64,
+        loss: FileLoss,
+    },
+    /// Like `Lost`, for a deleted file whose pod was still unknown when the source stopped.
+    PodUnresolved {
         offset: u64,
         loss: FileLoss,
     },
@@ -76,6 +88,7 @@ impl Notice {
     pub(crate) fn loss(&self) -> Option<FileLoss> {
         match self {
             Self::Lost { loss, .. } | Self::GivenUp { loss, .. } => Some(*loss),
+            Self::PodUnresolved { loss, .. } => Some(*loss),
             Self::Cut { loss, .. } if loss.bytes > 0 => Some(*loss),
             Self::NeverRead { bytes } => Some(FileLoss::new(*bytes, &Head::default())),
             Self::Damaged { .. } => Some(FileLoss::new(0, &Head::default())),
@@ -87,20 +100,9 @@ impl Notice {
 impl fmt::Display for Notice {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Lost { offset, loss: FileLoss { bytes, .. } } => {
-                write_loss(f, *offset, *bytes)?;
-                f.write_str(
-                    ": the file was deleted or truncated and no rotated copy was found; keep \
-                     rotated files longer, or name their directory with --archives",
-                )
-            }
-            Self::GivenUp { offset, loss: FileLoss { bytes, .. } } => {
-                write_loss(f, *offset, *bytes)?;
-                f.write_str(
-                    ": the file was deleted, and keeping it open would exceed --deleted-bytes-max; \
-                     check the destination, or raise that limit or spool.bytes_max",
-                )
-            }
+            Self::Lost { offset, loss } => write_loss(f, *offset, loss.bytes, WHY_LOST),
+            Self::GivenUp { offset, loss } => write_loss(f, *offset, loss.bytes, WHY_GIVEN_UP),
+            Self::PodUnresolved { offset, loss } => write_loss(f, *offset, loss.bytes, WHY_NO_POD),
             Self::Vanished => f.write_str(
                 "deleted while the sidecar did not have it open; its known lines were read, but it \
                  may have had more",
@@ -157,10 +159,10 @@ impl fmt::Display for Notice {
     }
 }
 
-fn write_loss(f: &mut fmt::Formatter<'_>, offset: u64, bytes: u64) -> fmt::Result {
+fn write_loss(f: &mut fmt::Formatter<'_>, offset: u64, bytes: u64, why: &str) -> fmt::Result {
     match bytes {
-        0 => write!(f, "any lines after offset {offset} are lost"),
-        _ => write!(f, "lost at least {bytes} bytes after offset {offset}"),
+        0 => write!(f, "any lines after offset {offset} are lost: {why}"),
+        _ => write!(f, "lost at least {bytes} bytes after offset {offset}: {why}"),
     }
 }
 

@@ -13,14 +13,14 @@ use crate::pipeline::source::Unread;
 use crate::primitives::ids::{Moment, SourcePosition};
 use crate::ring::StreamSet;
 use crate::sys::fs::file_id::FileId;
-use crate::tools::sidecar::files::checkpoint::Stamp;
+use crate::tools::sidecar::files::checkpoint::{Stamp, State};
 use crate::tools::sidecar::files::contents::{DiskContents, Inspector};
-use crate::tools::sidecar::files::control::{Control, Finish};
+use crate::tools::sidecar::files::control::{Control, Finish, Unresolved};
 use crate::tools::sidecar::files::coverage::Coverage;
 use crate::tools::sidecar::files::fingerprint::Mark;
 use crate::tools::sidecar::files::goals::Goals;
 use crate::tools::sidecar::files::listing::{ListedFile, Listing};
-use crate::tools::sidecar::files::notice::{Notice, unreadable};
+use crate::tools::sidecar::files::notice::{FileLoss, Notice, unreadable};
 use crate::tools::sidecar::files::parse::emitter::Sink;
 use crate::tools::sidecar::files::pods::{FilePods, Lookup, Patience};
 use crate::tools::sidecar::files::queue::ReadQueue;
@@ -229,6 +229,42 @@ impl Tailer {
     /// Returns how much longer than the linger the batcher's current slice may wait.
     pub(crate) fn extra_linger(&self) -> Duration {
         if self.advanced.is_empty() { Duration::ZERO } else { EXTRA_LINGER }
+    }
+
+    /// Counts the files that still wait for their pod, and reports the deleted ones as lost, since
+    /// no later run can open them.
+    pub(crate) fn give_up_unresolved(&mut self, now: Now) -> Unresolved {
+        let unread = self.table.iter().filter(|known| {
+            known.is_followed() && known.unread_bytes() > 0 && !known.saved.is_excluded
+        });
+
+        let mut unresolved = Unresolved::default();
+        for known in Vec::from_iter(unread.cloned()) {
+            let number = known.saved.number;
+            let lookup = self.pods.look_up(number, &self.control.pods, Patience::Short, now.moment);
+            if !matches!(lookup, Lookup::Pending) {
+                continue;
+            }
+            if !known.is_deleted {
+                unresolved.kept += 1;
+                continue;
+            }
+
+            let loss = FileLoss::new(known.unread_bytes(), &known.saved.head);
+            let notice = Notice::PodUnresolved { offset: known.cursor.offset, loss };
+            self.control.notify(&known.saved.path, &notice);
+            self.table.update(number, |known| {
+                known.saved.state = State::Lost;
+                known.saved.since = now.wall;
+            });
+            unresolved.lost += 1;
+        }
+
+        // Otherwise the next run would count the loss again.
+        if unresolved.lost > 0 {
+            self.save(true);
+        }
+        unresolved
     }
 
     /// States a pause if this run leaves lines unread, or leaves pods that can still log.

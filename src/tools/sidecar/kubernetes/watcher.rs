@@ -222,7 +222,8 @@ impl Task {
         let cause = error.to_string();
         if self.failure.as_ref() != Some(&cause) {
             service::warn(&format!(
-                "cannot watch pods at {}, so the logs of new pods wait: {cause}",
+                "cannot watch pods at {}, so the logs of unknown pods (all, after a start) \
+                 wait: {cause}",
                 self.server.address()
             ));
         }

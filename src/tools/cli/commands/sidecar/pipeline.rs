@@ -234,8 +234,8 @@ impl Pipeline {
     }
 
     /// Gives the followed files a limited time to be read to their end, then stops reading.
-    /// `drains` is the `--drain-on-exit` flag. Returns false only if it is set and some input was
-    /// not read.
+    /// `drains` is the `--drain-on-exit` flag. Returns false if it is set and some input was not
+    /// read, or if the stop itself loses lines.
     fn finish_files(&self, drains: bool) -> bool {
         let timeout = if drains { self.close_deadline } else { FINISH_TIMEOUT };
         let deadline = self.clock.moment().after(timeout);
@@ -245,17 +245,27 @@ impl Pipeline {
         while !is_finished() && self.clock.moment() < deadline {
             thread::sleep(FINISH_POLL);
         }
-        let is_cut_short = drains && !is_finished();
+        let is_cut_short = !is_finished();
         self.files.stop();
+
+        // The source's last losses must be counted before the client closes.
+        let deadline = self.clock.moment().after(FINISH_TIMEOUT);
+        while is_cut_short && self.files.unresolved().is_none() && self.clock.moment() < deadline {
+            thread::sleep(FINISH_POLL);
+        }
+        let unresolved = self.files.unresolved().unwrap_or_default();
         if !drains {
-            return true;
+            return unresolved.lost == 0;
         }
 
         if is_cut_short {
             let bytes = self.files.unread().bytes;
+            let advice = match unresolved.kept + unresolved.lost {
+                0 => "check the destination or raise close.deadline",
+                _ => "the logs of unknown pods wait for the API server",
+            };
             service::error(&format!(
-                "cannot drain the files within {timeout:?}: about {bytes} bytes are unread; check \
-                 the destination or raise close.deadline"
+                "cannot drain the files within {timeout:?}: about {bytes} bytes are unread; {advice}"
             ));
         }
         let loss = self.describe_lost_files();

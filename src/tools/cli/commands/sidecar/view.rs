@@ -143,7 +143,7 @@ fn add_kubernetes_metrics(page: &mut Page, views: &[PipelineView]) {
     add("kubernetes_unknown_pod_records_total", Kind::Counter, help, unknown);
 
     if views.iter().any(|one| one.files.pods.is_enabled() && !one.files.pods.is_watching()) {
-        let text = "cannot watch pods, so the logs of new pods wait";
+        let text = "cannot watch pods, so the logs of unknown pods wait";
         page.problems.insert((ProblemKind::Degraded, text.to_owned()));
     }
 }
