@@ -5,7 +5,10 @@ use crate::config::choices::Format;
 use crate::config::option::IsSet;
 use crate::config::settings::Settings;
 use crate::config::table::{BatchSettings, Groups};
+use crate::config::target::Target;
 use crate::config::{Config, accepted, entry_point};
+use crate::outputs::options::SyslogFormat;
+use crate::outputs::syslog::SYSLOG;
 use crate::outputs::transport::host;
 use crate::primitives::names::{HOST_NAME, SERVICE_NAME};
 use crate::record::alias::FullNames;
@@ -30,12 +33,16 @@ pub(super) fn try_add(batch: &mut BatchSettings, name: &str, value: &str) -> boo
 }
 
 /// Returns how much of the origin the records of `config` get.
-pub(super) fn origin(config: &Config) -> KnownOrigin {
-    let Groups { client, batch, local, .. } = &config.groups;
+pub(super) fn origin(config: &Config, target: &Target) -> KnownOrigin {
+    let Groups { client, batch, local, session, .. } = &config.groups;
     let known = client.behaviour.known_origin;
     let IsSet(is_set) = batch.is_record_origin_set;
 
+    let is_rfc3164 = *target.scheme == SYSLOG && session.syslog_format.0 == SyslogFormat::Rfc3164;
+
     let is_wanted = match (&local.place, batch.format) {
+        // Its header has the origin, and attributes would change the message.
+        (None, _) if is_rfc3164 => is_set,
         (None, _) => true,
         // An inherited option would clutter the console beside a server.
         (Some(_), Format::Text) => config.sources.contains_key("record.origin"),
@@ -131,6 +138,9 @@ mod tests {
         for (url, expected) in [
             ("kafka://b/t?name=shop", origin),
             ("kafka://b/t?name=shop&record.origin=false", ""),
+            ("syslog://h/t?name=shop", origin),
+            ("syslog://h/t?name=shop&syslog.format=rfc3164", ""),
+            ("syslog://h/t?name=shop&syslog.format=rfc3164&record.origin=true", origin),
             ("stdout://?name=shop", ""),
             ("stdout://?name=shop&format=json", ""),
             ("stdout://?name=shop&format=json&record.origin=true", origin),
@@ -139,6 +149,18 @@ mod tests {
         ] {
             let client = settings(url, &[]);
             assert_eq!(attributes(client.all_destinations().last().unwrap()), expected, "{url}");
+        }
+    }
+
+    #[test]
+    fn local_passthrough_documents_get_no_host_or_process_id_by_default() {
+        for (url, expected) in [
+            ("stdout://?format=json&passthrough=true", false),
+            ("stdout://?format=json&passthrough=true&json.types=true", true),
+            ("stdout://?format=json", true),
+            ("kafka://b/t?format=json&passthrough=true", true),
+        ] {
+            assert_eq!(settings(url, &[]).sends_types(), expected, "{url}");
         }
     }
 

@@ -6,8 +6,8 @@ use crate::batch::reader::{Headers, RecordView};
 use crate::outputs::records;
 use crate::primitives::clock::parse_rfc3339;
 use crate::primitives::names::{
-    PROCESS_ATTRIBUTES, RESOURCE_NAME, SEVERITY_HEADER, TIME_HEADER, TYPED_NAME, TYPES_HEADER,
-    is_reserved,
+    HOST_NAME, PROCESS_ATTRIBUTES, RESOURCE_NAME, SEVERITY_HEADER, TIME_HEADER, TYPED_NAME,
+    TYPES_HEADER, is_reserved,
 };
 use crate::record::json::Schema;
 use crate::record::value::{Fields, FieldsBuf, Value};
@@ -246,6 +246,9 @@ impl<'a> Relayed<'a> {
     }
 
     fn read_attributes(&self, fields: &mut FieldsBuf, resource: &mut FieldsBuf) {
+        // In the resource, `host.name` would yield to the alias.
+        let has_host_alias = self.attributes.get("host").is_some();
+
         for (name, value) in self.attributes {
             let exception = |(member, value)| {
                 self.schema.exception_attribute(name, member).map(|name| (name, value))
@@ -258,6 +261,7 @@ impl<'a> Relayed<'a> {
                         fields.push(name, value);
                     }
                 }
+                _ if has_host_alias && name == HOST_NAME.as_bytes() => fields.push(name, value),
                 _ if PROCESS_ATTRIBUTES.map(str::as_bytes).contains(&name) => {
                     resource.push(name, value)
                 }
@@ -297,6 +301,13 @@ mod tests {
     fn decode<R>(value: &str, headers: &[(&str, &str)], check: impl Fn(Entry<'_>) -> R) -> R {
         let (header, bytes) = batch(None, value, headers);
         check(Decoder::default().decode(&RecordIter::new(&header, &bytes).next().unwrap().unwrap()))
+    }
+
+    #[test]
+    fn the_host_of_a_relayed_document_does_not_yield_to_an_alias() {
+        let json = r#"{"time_ns":1,"severity":"INFO","message":"a","host":"db","host.name":"web"}"#;
+        let found = decode(json, &[("severity", "INFO")], |entry| document(Schema::Ecs, &entry));
+        assert!(found.contains(r#""_host":"db","host.name":"web""#), "{found}");
     }
 
     #[test]
