@@ -51,7 +51,7 @@ def follow(url: str | None = None, *, required: bool = True, **options: Any) -> 
     """Sends each record that the program's own handlers write to `url`, once.
 
     Call it at any point of the start. It is on no logger, so no configuration of `logging` removes
-    it. Setting `PYTHON_LOGDRIVE_URL` has the same effect. `options` are those of `Handler`, and
+    it. Setting `PYTHON_LOGDRIVE_URL` has the same effect. `options` are those of `Handler`.
     An invalid URL or option raises ConfigurationError.
 
     Without arguments, it returns the current follower, or else reads `LOGDRIVE_URL`. A second call
