@@ -1,6 +1,7 @@
 //! Request paths, custom headers and standby hosts, over real connections.
 
-use std::process::Command;
+use std::io::Write;
+use std::process::{Command, Stdio};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU16, Ordering};
 use std::time::Duration;
@@ -8,7 +9,7 @@ use std::time::Duration;
 use logdrive::{Client, Config};
 
 use crate::support::endpoint::Endpoint;
-use crate::support::test_env::{TestEnv, cat_lines};
+use crate::support::test_env::{TestEnv, cat_lines, slots_below};
 use crate::support::wait::{self, TIMEOUT};
 use crate::support::{ReceiverProcess, certificates, logdrive, reserved_address};
 
@@ -197,6 +198,61 @@ fn a_backlog_waits_for_its_own_key_or_for_the_command_in_the_warning() {
     restart(&env, &url_with_key(&env, &server, &format!("hunter-{other}")));
     let [_, request] = &accepted()[..] else { panic!("{:?}", accepted()) };
     assert!(request.contains(&format!("record of {other}")), "{request}");
+}
+
+#[test]
+fn the_backlogs_of_changing_keys_share_the_quota_and_their_loss_is_reported() {
+    const QUOTA_BYTES: u64 = 16 << 20;
+    let (env, (server, status)) = (TestEnv::new(), with_status(503));
+    let url = |key: u32| {
+        let url = url_with_key(&env, &server, &format!("key-{key}"));
+        format!("{url}&spool.bytes_max={QUOTA_BYTES}")
+    };
+
+    let slots = || slots_below(&env.spool_dir());
+    let leave_half_of_the_quota = |key| {
+        let client = open(&of_shop(&env, &url(key)));
+        (0..8000).for_each(|_| _ = client.info("x".repeat(1000).as_str()));
+        client.close(Duration::from_millis(200)).unwrap_err();
+    };
+
+    leave_half_of_the_quota(0);
+    let oldest = slots()[0].file_name().unwrap().to_str().unwrap().to_owned();
+    (1..8).for_each(leave_half_of_the_quota);
+
+    let files = slots().into_iter().flat_map(|slot| std::fs::read_dir(slot).unwrap());
+    let bytes: u64 = files.map(|file| file.unwrap().metadata().unwrap().len()).sum();
+    // The last run may exceed the quota by its two segments.
+    assert!(bytes < 2 * QUOTA_BYTES, "{bytes}");
+
+    // The report waits with the backlog of the run that has removed the oldest slot.
+    let refused = server.requests().len();
+    status.store(200, Ordering::SeqCst);
+    (1..8).for_each(|key| _ = restart(&env, &url(key)));
+    let sent = server.requests().split_off(refused).concat();
+    assert!(sent.contains(&format!("of {oldest} were lost (quota)")));
+    assert_eq!(slots().len(), 0);
+}
+
+#[test]
+fn any_key_removes_a_killed_run_that_has_delivered_everything() {
+    let (env, (server, _status)) = (TestEnv::new(), with_status(200));
+    let url = of_shop(&env, &url_with_key(&env, &server, "old"));
+    let mut command = Command::new(env!("CARGO_BIN_EXE_logdrive"));
+    let mut run = command.args(["ship", "--to", &url]).stdin(Stdio::piped()).spawn().unwrap();
+    writeln!(run.stdin.as_mut().unwrap(), "last record").unwrap();
+
+    let spool = env.spool_dir().display().to_string();
+    wait::until("the request", || server.requests().concat().contains("last record"));
+    wait::until("its acknowledgement", || {
+        let records = logdrive(&["spool", &spool, "--records"]).stdout;
+        !String::from_utf8(records).unwrap().contains("last record")
+    });
+    run.kill().unwrap();
+    run.wait().unwrap();
+
+    restart(&env, &url_with_key(&env, &server, "new"));
+    assert_eq!(slots_below(&env.spool_dir()).len(), 0);
 }
 
 #[test]

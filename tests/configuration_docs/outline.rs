@@ -21,7 +21,7 @@ pub const ESSENTIAL: [(&str, &str, &str); 11] = [
     ("format", "Text or JSON", "`text`"),
     ("attributes", "Fields for every record", "none"),
     ("redact", "Fields whose values are hidden", "none"),
-    ("state.dir", "Where records wait for delivery", "shared memory"),
+    ("state.dir", "Where records wait for delivery", "usually `/var/tmp`"),
     ("spool.bytes_max", "How much may wait", "up to 64 MiB in memory, 1 GiB on disk"),
     ("spool.sync", "Whether waiting records survive a power failure", "`none`"),
     ("spool.full", "Which records are given up when the spool is full", "`drop_oldest`"),

@@ -256,7 +256,72 @@ fn a_disk_that_refuses_the_first_files_is_left_for_shared_memory() {
         machine.shell(&format!("mkdir -m 700 {OWN_DISK}"));
         machine.leave_backlog(&format!("{READ_ONLY}; {platform}"));
         assert_eq!(machine.count_used(OWN_MEMORY), 1, "{platform}");
+
+        let findings = machine.logdrive(&format!("{READ_ONLY}; {platform}"), &["doctor"]);
+        assert!(findings.contains("/var/tmp is read-only"), "{findings}");
+
+        // Only a write shows that no inode is left.
+        machine.reboot();
+        let no_inodes = "mkfs.ext4 -q -N 16 other 256M; mount -o loop other disk";
+        machine.shell(&format!(
+            "umount disk; {no_inodes}; mkdir -m 1777 disk/tmp; mkdir -m 700 disk/state {OWN_DISK}
+            n=0; while touch disk/$n 2>/dev/null; do n=$((n + 1)); done"
+        ));
+        machine.leave_backlog(platform);
+        assert_eq!(machine.count_used(OWN_MEMORY), 1, "{platform}");
     }
+}
+
+/// Runs a sidecar that delivers the orphans as it stops. Returns all that it has printed.
+fn drain_by_sidecar(machine: &Machine, platform: &str) -> String {
+    let to = format!("--to=receivers://{}/app", machine.address);
+    let arguments = ["sidecar", &to, "--spool=/state/sidecar", "--drain-on-exit"];
+    let mut command = machine.command(&format!("unset LOGDRIVE_URL; {platform}"), &arguments);
+    let sidecar = command.stderr(Stdio::piped()).spawn().unwrap();
+
+    // It handles signals before it creates a slot.
+    wait::until("the sidecar runs", || !machine.slots("disk/state/sidecar").is_empty());
+    machine.shell(&format!("kill {}", sidecar.id()));
+    String::from_utf8(sidecar.wait_with_output().unwrap().stderr).unwrap()
+}
+
+#[test]
+fn a_spool_in_another_var_tmp_is_left_alone() {
+    let machine = Machine::new();
+    let service = machine.start_service(HOST, OWN_DISK);
+    machine.await_stored(HOST, "first");
+    drop(service);
+
+    // Not even the same directories in the private `/var/tmp` show a loss.
+    let folder = format!("disk/systemd-private-1/logdrive-0/{}/@slots", machine.name);
+    machine.shell(&format!("umask 077; mkdir -p {folder}"));
+    let _receiver = machine.receive();
+    for said in [
+        drain_by_sidecar(&machine, PRIVATE_TMP),
+        machine.serve(PRIVATE_TMP),
+        machine.logdrive(PRIVATE_TMP, &["drain", "--name", &machine.name]),
+    ] {
+        assert!(said.contains("is visible") && !said.contains("damaged"), "{said}");
+    }
+
+    let said = machine.serve(HOST);
+    assert!(!said.contains("reboot"), "{said}");
+    assert_eq!(machine.count_received("first"), 1);
+}
+
+#[test]
+fn a_sidecar_reports_a_spool_that_was_deleted_from_var_tmp() {
+    let machine = Machine::new();
+    let service = machine.start_service(HOST, OWN_DISK);
+    machine.await_stored(HOST, "first");
+    drop(service);
+    machine.shell("rm -r disk/tmp/*");
+
+    let _receiver = machine.receive();
+    let said = drain_by_sidecar(&machine, HOST);
+    let verdict = support::logdrive(&["verify", text(&machine.path("store"))]);
+    assert_eq!(verdict.status.code(), Some(1), "{said} {verdict:?}");
+    assert!(!said.contains("is visible"), "{said}");
 }
 
 #[test]

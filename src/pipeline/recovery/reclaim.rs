@@ -6,6 +6,9 @@
 //! and each leaves another arena. What fails here is retried and reported by the background
 //! threads.
 //!
+//! No background thread adopts an orphan of another key, so its rings are always recovered here.
+//! Once it has no records, it loses its key, and any client reports its losses and removes it.
+//!
 //! For eviction, only orphans that an earlier process has already recovered count, and only if no
 //! process is running, there are over [`WORKERS_MAX`], they hold [`WORKERS_QUOTAS_MAX`] times the
 //! quota, or the disk is filling up.
@@ -23,6 +26,7 @@ use crate::pipeline::shared::spool_handle::SpoolHandle;
 use crate::pipeline::shared::{prepare, space};
 use crate::primitives::clock::Clock;
 use crate::primitives::ids::InstanceId;
+use crate::primitives::sort;
 use crate::stats::BatchCounters;
 use crate::stats::losses::Scope;
 use crate::storage::slots::{self, Location, Scan, SlotDirs};
@@ -37,9 +41,9 @@ const ORPHANED_ARENAS_MAX: usize = 8;
 /// short. In a crash loop each process leaves one more arena behind, so it must remove at least two
 /// for their number to shrink.
 const RECOVERED_PER_START: usize = 2;
-/// The maximum number of orphans that a starting client opens in each of its three cleanup steps,
-/// which bounds the startup delay. The steps recover rings, evict records over the quota, and
-/// combine orphans that have nothing left but losses to report.
+/// The maximum number of orphans that a starting client opens in each of its cleanup steps, which
+/// bounds the startup delay. The steps recover rings, evict records over the quota, and release
+/// or combine orphans that have nothing left but losses to report.
 const ATTEMPTS_MAX: usize = 64;
 /// The amount of free space that is ample on a file system of any size. A starting client frees
 /// orphans' space if less than a certain fraction of the file system is free, and this caps that
@@ -94,11 +98,27 @@ pub(in crate::pipeline) fn run(
     if plan.evicts && settings.spool.full == SpoolFull::DropOldest {
         reclaimer.evict(&mut orphans, if is_filling { SLOT_OVERHEAD_BYTES } else { 0 });
     }
+    for instance in
+        slot_dirs.inventory(reclaimer.scan).emptied_of_other_keys().into_iter().take(ATTEMPTS_MAX)
+    {
+        if let Some((source, _journal)) = reclaimer.open_indexed(instance) {
+            release_if_drained(source);
+        }
+    }
     if plan.merges {
         reclaimer.merge(orphans.iter().filter(|(_, bytes)| *bytes == 0).map(|it| it.0).collect());
     }
 
     let _read_by_the_next = slot_dirs.inventory(reclaimer.scan).write_index(&reclaimer.opened);
+}
+
+/// Opens an orphan of another key to all keys, if it has no records.
+fn release_if_drained(mut source: SpoolHandle) {
+    while source.reader.index() {}
+    if source.reader.is_drained() && !source.slot.has_unreadable_arena() {
+        // Dropping the slot tries again.
+        let _kept = source.slot.forget_key();
+    }
 }
 
 /// What a starting client does with the orphans that have no arena.
@@ -163,13 +183,16 @@ impl Reclaimer<'_> {
     #[inline(never)]
     fn recover_rings(&mut self) {
         let inventory = self.slot_dirs.inventory(self.scan);
-        let with_arena = inventory.reclaimable_with_arena();
+        let mut with_arena = inventory.reclaimable_with_arena();
+        sort::by_cached_key(&mut with_arena, |orphan| !inventory.has_other_key(orphan));
         let counters = self.counters;
         let mut owed =
             with_arena.len().saturating_sub(ORPHANED_ARENAS_MAX).min(RECOVERED_PER_START);
 
         for orphan in with_arena.into_iter().take(ATTEMPTS_MAX) {
-            if owed == 0 && !self.is_short_of_space() && !self.seem_to_fill_quota() {
+            let has_other_key = inventory.has_other_key(orphan);
+            let is_due = has_other_key || owed > 0;
+            if !is_due && !self.is_short_of_space() && !self.seem_to_fill_quota() {
                 return;
             }
             let recovered = self.with_orphan(&orphan.location, orphan.instance, |mut adopting| {
@@ -181,7 +204,11 @@ impl Reclaimer<'_> {
 
                 let refused = adopting.refused();
                 let unreported = adopting.unreported_refusals();
-                adopting.finish()?;
+                let source = adopting.finish()?;
+                if let Some(source) = source.filter(|_| has_other_key) {
+                    release_if_drained(source);
+                }
+
                 counters.adopted_refused.add(refused);
                 counters.adopted_unreported.add(unreported);
                 Ok(Some(()))

@@ -284,6 +284,7 @@ impl<'a> Survey<'a> {
         let is_unread = |slot: &&FoundSlot| {
             self.recipient(slot).is_some_and(|it| it.name == *name)
                 && !self.is_left_behind(slot)
+                && !slot.has_hidden_spool()
                 && !self.is_served(slot)
                 && slot.other_user().is_none()
         };
@@ -342,6 +343,12 @@ impl<'a> Survey<'a> {
             warnings.push(Warning { kind: WarningKind::Dropped, count: 0, message });
         }
 
+        let hidden = Vec::from_iter(ours.clone().filter(|slot| slot.has_hidden_spool()));
+        if !hidden.is_empty() && is_wanted(WarningKind::Undelivered, &hidden) {
+            let message = advice::out_of_reach(hidden[0]);
+            warnings.push(Warning { kind: WarningKind::Undelivered, count: 0, message });
+        }
+
         // Shared memory has no rings of another boot, so most starts map no arena here.
         let may_be_stale =
             |it: &&FoundSlot| self.settings.ring.dir.is_some() || it.notes.is_persistent;
@@ -377,7 +384,7 @@ impl<'a> Survey<'a> {
         };
         let is_adopted = self.recipient(slot).is_some_and(is_searched);
         // Without its spool root, as on a disk that is not mounted, nothing can deliver a slot.
-        !is_adopted && root.is_dir() && !self.is_served(slot)
+        !is_adopted && root.is_dir() && !slot.has_hidden_spool() && !self.is_served(slot)
     }
 
     /// Returns the destination that has taken the place of the orphan's.

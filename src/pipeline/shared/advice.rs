@@ -27,6 +27,18 @@ pub(crate) fn drain_in(root: &Path, name: &str) -> String {
     format!("logdrive drain {} {flag}", shell::quoted(&root.to_string_lossy()))
 }
 
+/// Describes an orphan whose spool this process cannot see.
+pub(crate) fn out_of_reach(slot: &FoundSlot) -> String {
+    let name = &slot.name;
+    let root = slot.spool_root();
+    format!(
+        "an earlier run of {name} has its spool in {}, which is private or not mounted here, so \
+         its records stay; mount that directory, or run `{}` where it is visible",
+        root.display(),
+        drain(Some(root), name)
+    )
+}
+
 /// Narrows `command`, a result of [`drain`], to the destination and key of `slot`, and redirects
 /// it to `to` if that is given.
 pub(crate) fn drain_from(command: String, slot: &FoundSlot, to: Option<&StoredUrl>) -> String {

@@ -146,7 +146,7 @@ pub(crate) fn make_arena(
     let whole = settings.ring.bytes_max.or_else(|| match share {
         Some(share) => share.has_room().then(|| share.fixed_arena_bytes().min(ARENA_BYTES_MAX)),
         None if settings.has_rings_in_state_dir() => Some(volume_arena_bytes(dir)),
-        None if is_on_default_disk(dir, settings) => Some(container_arena_bytes(dir)),
+        None if slot.is_persistent() => Some(container_arena_bytes(dir)),
         None => Some(ARENA_BYTES_MAX),
     });
     let failure = match whole.map(|bytes| create(bytes, false)) {
@@ -192,10 +192,6 @@ fn volume_arena_bytes(dir: &Path) -> u64 {
     let free_bytes = system.map_or(u64::MAX, |system| system.free_bytes);
     let slots = slots::arenas_beside(dir).len().max(1) as u64;
     (free_bytes / 16 / slots).clamp(ARENA_BYTES_MIN, VOLUME_ARENA_BYTES_MAX)
-}
-
-fn is_on_default_disk(dir: &Path, settings: &Settings) -> bool {
-    settings.ring.dir.is_none() && dir.starts_with(slots::pointers::own_dir())
 }
 
 /// Returns the default size of an arena in the slot directory `dir` in a container's own file

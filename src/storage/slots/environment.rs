@@ -21,6 +21,12 @@ pub(super) enum Platform {
     ContainerWithOuterMemory,
 }
 
+impl Platform {
+    pub(super) fn is_container(self) -> bool {
+        matches!(self, Self::Container | Self::ContainerWithOuterMemory)
+    }
+}
+
 /// What is read only once, when the first client opens. A background thread must not read the
 /// variables, and a daemon may clear them.
 pub(super) struct Environment {

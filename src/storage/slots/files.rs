@@ -88,7 +88,7 @@ pub(crate) const DAMAGED_ARENA_FILE: &str = "arena.damaged";
 ///
 /// Adoption normally finds such a slot through its spool directory. The arena is adopted alone only
 /// if the spool is known to be gone: its path is where this client keeps spools, and does not exist
-/// although its parent does.
+/// although its parent does, in the same `/var/tmp`.
 pub(crate) const SPOOL_DIR_FILE: &str = "spool";
 /// The name of the file that records how far each ring of an unreadable arena was already read. A
 /// version that can read the arena resumes from there. Each line has a ring number and a position.

@@ -10,7 +10,8 @@
 //! | `erased` | The slot was restored from its backlog marker, or its `slot` file was empty. |
 //! | `discarded` | It has only a discarded backlog's loss reports, which any destination takes. |
 //! | `rings` | The client has not closed, and recovery has not read the arena. |
-//! | `persistent` | The slot is in `state.dir`, so it needs no backlog marker. |
+//! | `persistent` | The whole slot is on a disk, so it needs no backlog marker. |
+//! | `var-tmp DEVICE:INODE` | The `/var/tmp` that holds the spool, if the rings are elsewhere. |
 //! | `heir OWNER` | An ancestor, whose end waits for the records. It may be repeated. |
 //! | `rereads` | The next run reads again all input that has not reached the spool. |
 //! | `pipes` | The input comes through pipes, whose content dies with the process. |
@@ -31,6 +32,7 @@
 //! and `program` only if that names the service.
 
 use std::ops::Range;
+use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::{fmt, fs, io};
 
@@ -48,6 +50,7 @@ const DISCARDED: &str = "discarded";
 const ERASED: &str = "erased";
 const OPEN_RINGS: &str = "rings";
 const PERSISTENT: &str = "persistent";
+const VAR_TMP_PREFIX: &str = "var-tmp ";
 const HEIR_PREFIX: &str = "heir ";
 const REREADS: &str = "rereads";
 const PIPES: &str = "pipes";
@@ -77,8 +80,11 @@ pub(crate) struct Notes {
     /// Whether the rings may hold records that the spool lacks. That ends when the client closes,
     /// or when recovery has read them.
     pub(super) has_open_rings: bool,
-    /// Whether the rings and the spool are both in `state.dir`.
+    /// Whether the rings and the spool are together on a disk.
     pub(crate) is_persistent: bool,
+    /// The [identity](var_tmp_identity) of the `/var/tmp` that holds the spool, if the rings are
+    /// elsewhere.
+    pub(super) var_tmp: Option<String>,
     /// The tokens of the process's ancestors, nearest first.
     pub(super) ancestors: Vec<String>,
     /// Whether the next run reads again all input that has not reached the spool.
@@ -93,7 +99,8 @@ pub(crate) struct Notes {
     pub(crate) program: Option<Program>,
     /// How to reach the slot's destination (see `config::StoredUrl`).
     pub(crate) url: Option<String>,
-    /// `None` if the destination had no key, or the slot is older than release 0.3.0.
+    /// `None` if the destination had no key, if the slot has no records left for the key to guard,
+    /// or if it is older than release 0.3.0.
     pub(crate) key: Option<KeyHash>,
     /// Whether the server has refused that key, and not accepted it since.
     pub(crate) is_key_refused: bool,
@@ -140,6 +147,7 @@ impl Notes {
             is_discarded: has(DISCARDED),
             has_open_rings: has(OPEN_RINGS) || is_unclosed,
             is_persistent: has(PERSISTENT),
+            var_tmp: values(VAR_TMP_PREFIX).next().map(str::to_owned),
             ancestors: values(HEIR_PREFIX).map(str::to_owned).collect(),
             rereads_input: has(REREADS),
             reads_pipes: has(PIPES),
@@ -152,6 +160,12 @@ impl Notes {
             settings,
             url,
         }
+    }
+
+    /// Returns whether the spool is in another `/var/tmp` than the one above `spool_root`, as with
+    /// `PrivateTmp=` or in a container. That it seems to be missing then shows no loss.
+    pub(super) fn has_other_var_tmp(&self, spool_root: &Path) -> bool {
+        self.var_tmp.is_some() && self.var_tmp != var_tmp_identity(spool_root)
     }
 
     /// Returns whether the client's output needs worker numbers.
@@ -174,6 +188,13 @@ impl Notes {
             && end.refused.is_empty()
             && self.pending == (end.records..end.records)
     }
+}
+
+/// Identifies the directory above `spool_root`, which outlasts a removal of all spools. The numbers
+/// may change at a reboot, but they matter only beside the rings, which that erases.
+pub(super) fn var_tmp_identity(spool_root: &Path) -> Option<String> {
+    let metadata = fs::metadata(spool_root.parent()?).ok()?;
+    Some(format!("{}:{}", metadata.dev(), metadata.ino()))
 }
 
 /// Formats a file that links a slot's ring and spool directories, for
@@ -225,6 +246,9 @@ impl fmt::Display for Notes {
         }
         if self.is_persistent {
             writeln!(f, "{PERSISTENT}")?;
+        }
+        if let Some(identity) = &self.var_tmp {
+            writeln!(f, "{VAR_TMP_PREFIX}{identity}")?;
         }
         for ancestor in &self.ancestors {
             writeln!(f, "{HEIR_PREFIX}{ancestor}")?;

@@ -16,7 +16,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use crate::storage::slots::environment::{Environment, Platform};
 use crate::storage::slots::{pointers, private_root};
-use crate::sys::fs::file::FileSystem;
+use crate::sys::fs::file::{self, FileSystem};
 
 /// The space that a default spool leaves free on its disk. A disk with less could not hold twice
 /// what shared memory does, and other programs need the rest more.
@@ -44,6 +44,7 @@ pub(crate) enum Reason {
     Tmpfs,
     /// The directory cannot be created, or another user could have prepared it.
     Unusable,
+    ReadOnly,
     Full,
     Failed,
 }
@@ -56,6 +57,7 @@ impl Reason {
             Self::PrivateTmp => "systemd removes this unit's /var/tmp at each stop",
             Self::Tmpfs => "/var/tmp is a tmpfs",
             Self::Unusable => "this user can have no private directory in /var/tmp",
+            Self::ReadOnly => "/var/tmp is read-only",
             Self::Full => "/var/tmp is nearly full",
             Self::Failed => "the disk has failed",
         }
@@ -155,6 +157,8 @@ fn obstacle(root: &Path) -> Option<Reason> {
         Some(Reason::Full)
     } else if !private_root::has_safe_parent(root) || private_root::create(root).is_err() {
         Some(Reason::Unusable)
+    } else if file::is_read_only(root) {
+        Some(Reason::ReadOnly)
     } else {
         None
     }

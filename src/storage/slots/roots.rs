@@ -10,7 +10,7 @@ use crate::config::Settings;
 use crate::primitives::ids::InstanceId;
 use crate::storage::slots::SlotError;
 use crate::storage::slots::files::{
-    ARENA_FILE, SLOT_FILE, SLOTS_DIR, SPOOL_DIR_FILE, application_dir, read_names,
+    ARENA_FILE, NO_OWNER, SLOT_FILE, SLOTS_DIR, SPOOL_DIR_FILE, application_dir, read_names,
 };
 use crate::storage::slots::listing::Listing;
 use crate::storage::spool::BLOCK_BYTES;
@@ -121,13 +121,21 @@ pub(crate) fn arenas_beside(dir: &Path) -> Vec<(PathBuf, u64)> {
         for folder in [root.join(&name).join(SLOTS_DIR), root.join(&name)] {
             for instance in Listing::of(&folder).instances() {
                 let slot = folder.join(instance.to_string());
-                let is_starting = || !slot.join(LEDGER_FILE).exists();
-                let bytes = grown_arena_bytes(&slot).or_else(|| is_starting().then_some(0));
+                let bytes = grown_arena_bytes(&slot).or_else(|| is_starting(&slot).then_some(0));
                 arenas.extend(bytes.map(|bytes| (slot, bytes)));
             }
         }
     }
     arenas
+}
+
+/// Returns whether the slot directory `slot`, which has no arena, is about to get one.
+fn is_starting(slot: &Path) -> bool {
+    // The ledger is created after the arena, and stays with the spool.
+    match read_names(&slot.join(SPOOL_DIR_FILE)) {
+        Ok((spool_dir, owner)) => owner != NO_OWNER && !spool_dir.join(LEDGER_FILE).exists(),
+        Err(_together) => !slot.join(LEDGER_FILE).exists(),
+    }
 }
 
 /// Returns whether no running process owns the ring directory `slot`.

@@ -120,6 +120,11 @@ impl Slot {
         self.notes.rereads_input
     }
 
+    /// Returns whether the rings and the spool are together on a disk.
+    pub(crate) fn is_persistent(&self) -> bool {
+        self.notes.is_persistent
+    }
+
     /// Returns whether the input comes through pipes, whose content dies with the process.
     pub(crate) fn reads_pipes(&self) -> bool {
         self.notes.reads_pipes
@@ -188,6 +193,13 @@ impl Slot {
     #[cfg(feature = "cli")]
     pub(crate) fn note_discarded(&mut self) -> io::Result<()> {
         self.notes.is_discarded = true;
+        self.save_notes()
+    }
+
+    /// Lets a client with any key tell the slot's losses and ends, and remove it. The slot must
+    /// have no records left.
+    pub(crate) fn forget_key(&mut self) -> io::Result<()> {
+        self.notes.key = None;
         self.save_notes()
     }
 

@@ -13,7 +13,7 @@ use crate::storage::slots::control::CONTROL_FILE;
 use crate::storage::slots::files::{SLOT_FILE, application_dir, sync_destination};
 use crate::storage::slots::inventory::{Entry, Inventory, Scan, Searcher};
 use crate::storage::slots::location::Location;
-use crate::storage::slots::notes::{Notes, write_slot_file};
+use crate::storage::slots::notes::{Notes, var_tmp_identity, write_slot_file};
 use crate::storage::slots::pointers::{Pointer, PointerWriter};
 use crate::storage::slots::roots::default_root;
 use crate::storage::slots::slot::random_instance;
@@ -397,6 +397,9 @@ impl SlotDirs {
         let mut slot =
             Slot::new(instance, ring_dir, spool_dir, destination.cloned(), self.notes.clone());
         slot.client.clone_from(&self.client);
+
+        let is_apart_in_var_tmp = self.ring != self.spool && self.spool == pointers::own_dir();
+        slot.notes.var_tmp = is_apart_in_var_tmp.then(|| var_tmp_identity(&self.spool)).flatten();
 
         slot.spool_dir_error = slot.make_spool_dir().err();
         if slot.ring_dir != slot.spool_dir {

@@ -395,3 +395,14 @@ fn the_client_of_a_slot_is_the_marked_start_of_its_name() {
         assert_eq!(client(name).as_deref(), Some("web-shop"), "{name}");
     }
 }
+
+#[test]
+fn the_ring_directory_of_a_waiting_run_gets_no_share_of_the_memory() {
+    let dir = tempfile::tempdir().unwrap();
+    let slot_dirs = slot_dirs(dir.path());
+    let [own, _starting, closed, recovered] = [(); 4].map(|()| slot_dirs.create().unwrap());
+    drop(closed);
+    fs::write(recovered.spool_dir().join("ledger"), b"").unwrap();
+
+    assert_eq!(arenas_beside(own.arena_path().parent().unwrap()).len(), 2);
+}

@@ -7,15 +7,13 @@ use std::{fs, io};
 
 use crate::config::Settings;
 use crate::primitives::warning::REBOOT_ERASES;
+use crate::storage::slots::environment::Environment;
 use crate::storage::slots::files::{SLOT_FILE, read_names};
 use crate::storage::slots::roots::root_above;
 use crate::storage::slots::{Place, SlotDirs};
 use crate::sys::fs::file::{FileSystem, FileSystemKind};
 use crate::sys::fs::lock::LOCK_FILE;
 use crate::sys::process;
-
-/// The files by which Docker and Podman mark a container.
-const CONTAINER_MARKERS: [&str; 2] = ["/.dockerenv", "/run/.containerenv"];
 
 /// What to do about a network file system whose locks do not reach all of its users.
 pub(crate) const SEPARATE_LOCKS_ADVICE: &str = "without shared locks, replicas lose and repeat \
@@ -57,10 +55,8 @@ pub(crate) fn describe_missing(prefix: &str, dir: &Path) -> Option<String> {
 
 fn is_on_container_root(dir: &Path) -> bool {
     let root = Path::new("/");
-    let is_of_container = match FileSystem::of(root).map(|system| system.kind) {
-        Ok(FileSystemKind::Overlay) => true,
-        // FUSE, ZFS or 9p, of which a host's root may be made too.
-        Ok(FileSystemKind::Other(_)) => CONTAINER_MARKERS.iter().any(|it| Path::new(it).exists()),
+    let has_own_device = match FileSystem::of(root).map(|system| system.kind) {
+        Ok(FileSystemKind::Overlay | FileSystemKind::Other(_)) => true,
         // On these, a volume can have the same device as the root.
         Ok(
             FileSystemKind::Tmpfs
@@ -72,7 +68,8 @@ fn is_on_container_root(dir: &Path) -> bool {
     };
 
     let device = |path: &Path| fs::metadata(path).ok().map(|metadata| metadata.dev());
-    is_of_container && dir.ancestors().find_map(device) == device(root)
+    let is_container = Environment::get().platform.is_container();
+    is_container && has_own_device && dir.ancestors().find_map(device) == device(root)
 }
 
 /// Notices that a process which cannot see our lock has taken our slot for an orphan. That needs no

@@ -157,13 +157,25 @@ fn check_writable(dir: &Path) -> io::Result<()> {
 
 /// Fails if we lack the permissions in `access`. Any other obstacle passes.
 pub(crate) fn check_access(path: &Path, access: libc::c_int) -> io::Result<()> {
+    match access_error(path, access)? {
+        Some(error) if error.kind() == io::ErrorKind::PermissionDenied => Err(error),
+        Some(_) | None => Ok(()),
+    }
+}
+
+/// Returns whether `path` is on a mount that refuses all writes.
+pub(crate) fn is_read_only(path: &Path) -> bool {
+    let error = access_error(path, libc::W_OK).ok().flatten();
+    error.is_some_and(|error| error.kind() == io::ErrorKind::ReadOnlyFilesystem)
+}
+
+/// Returns why the kernel would refuse `access` to `path`. Fails if that is no valid path.
+fn access_error(path: &Path, access: libc::c_int) -> io::Result<Option<io::Error>> {
     let name = CString::new(path.as_os_str().as_bytes())?;
     // SAFETY: the name is NUL-terminated and outlives the call.
     let result =
         unsafe { libc::faccessat(libc::AT_FDCWD, name.as_ptr(), access, libc::AT_EACCESS) };
-    let error = io::Error::last_os_error();
-    let is_denied = result != 0 && error.kind() == io::ErrorKind::PermissionDenied;
-    if is_denied { Err(error) } else { Ok(()) }
+    Ok((result != 0).then(io::Error::last_os_error))
 }
 
 /// Creates the directory `path`, and its parents as [`create_parents`] does. Returns false if the

@@ -12,6 +12,7 @@ use std::time::Duration;
 use std::{mem, slice, thread};
 
 use crate::config::{Adopter, ClientKind, Settings};
+use crate::pipeline::advice;
 use crate::pipeline::flush::NETWORK_EXIT;
 use crate::primitives::clock::Clock;
 use crate::primitives::ids::Moment;
@@ -36,6 +37,10 @@ const CLOSE_DEADLINE: Duration = Duration::from_secs(1);
 /// processes, and the directory that contains their spools.
 type SpoolKey = (String, PathBuf);
 
+fn spool_key(slot: &FoundSlot) -> SpoolKey {
+    (slot.name.clone(), slot.spool_root().to_owned())
+}
+
 /// The orphans to list, by what the command can do about them.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Orphans {
@@ -53,6 +58,8 @@ pub(crate) struct OrphanRecovery {
     /// The orphaned slots for which a client was already started. They are not tried again, because
     /// a second client would fail to adopt them too.
     tried: BTreeSet<InstanceId>,
+    /// The spools that the last scan could not see. Each has caused a warning.
+    out_of_reach: BTreeSet<SpoolKey>,
     clients: BTreeMap<SpoolKey, Client>,
     warn: fn(&str),
 }
@@ -65,6 +72,7 @@ impl OrphanRecovery {
             scanned_at: clock.moment(),
             orphaned: BTreeSet::new(),
             tried: BTreeSet::new(),
+            out_of_reach: BTreeSet::new(),
             clients: BTreeMap::new(),
             warn,
         }
@@ -81,7 +89,14 @@ impl OrphanRecovery {
 
         let outputs = outputs();
         let earlier = mem::take(&mut self.orphaned);
+        let warned = mem::take(&mut self.out_of_reach);
         for (output, slot) in outputs.orphans(Orphans::Deliverable) {
+            let key = spool_key(&slot);
+            let is_first = slot.is_out_of_reach() && self.out_of_reach.insert(key.clone());
+            if is_first && !warned.contains(&key) {
+                (self.warn)(&advice::out_of_reach(&slot));
+            }
+
             self.orphaned.insert(slot.instance);
             if earlier.contains(&slot.instance) && self.recover(output, &slot) {
                 self.tried.insert(slot.instance);
@@ -155,11 +170,12 @@ impl OrphanRecovery {
     }
 
     /// Starts a temporary client that adopts `slot`, and the other orphans of its [`SpoolKey`].
-    /// Returns false if another client has to finish first, or if the slot is given up.
+    /// Returns false if another client has to finish first, or if the slot is given up or out of
+    /// reach.
     fn recover(&mut self, output: &Output, slot: &FoundSlot) -> bool {
-        let key = (slot.name.clone(), slot.spool_root().to_owned());
+        let key = spool_key(slot);
         let is_busy = self.clients.contains_key(&key) || self.clients.len() >= CLIENTS_MAX;
-        if is_busy || self.tried.contains(&slot.instance) {
+        if is_busy || self.tried.contains(&slot.instance) || slot.is_out_of_reach() {
             return false;
         }
 
@@ -340,6 +356,10 @@ pub(crate) fn describe_other_destination(slot: &FoundSlot, command: &str) -> Str
 /// Describes an orphan of [`Outputs::undelivered`], and returns whether it may have records.
 /// Otherwise only its end is untold, which the verifier reports.
 pub(crate) fn describe_undelivered(slot: &FoundSlot) -> (String, bool) {
+    if slot.is_out_of_reach() {
+        return (advice::out_of_reach(slot), true);
+    }
+
     let name = &slot.name;
     let dir = finder::shown(&slot.spool_dir);
     let contents = Contents::of(slot);

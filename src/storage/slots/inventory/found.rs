@@ -95,6 +95,21 @@ impl FoundSlot {
         root_of(&self.ring_dir)
     }
 
+    /// Returns whether the spool is in a `/var/tmp` that this process cannot see.
+    pub(crate) fn has_hidden_spool(&self) -> bool {
+        self.ring_dir != self.spool_dir
+            && !self.spool_dir.exists()
+            && self.notes.has_other_var_tmp(self.spool_root())
+    }
+
+    /// Returns whether the spool may exist although this process cannot find it. A client that
+    /// created its directories would take its records for lost.
+    #[cfg(feature = "cli")]
+    pub(crate) fn is_out_of_reach(&self) -> bool {
+        // In the owner's `/var/tmp`, a missing root was deleted. Any other may not be mounted.
+        self.has_hidden_spool() || (self.notes.var_tmp.is_none() && !self.spool_root().is_dir())
+    }
+
     /// Returns when the slot was created, if that is known.
     #[cfg(feature = "cli")]
     pub(crate) fn created(&self) -> Option<std::time::SystemTime> {

@@ -93,12 +93,13 @@ impl Inventory {
         self.slots().filter(|slot| slot.location == self.locations[0])
     }
 
-    /// Returns the slots that this destination may deliver, and that share the quota of its own.
+    /// Returns the slots that share the quota of its own: those that this destination may deliver,
+    /// and those of another key, which may change with each run.
     fn in_quota(&self) -> impl Iterator<Item = &Entry> {
         let Location { spool, name, .. } = &self.locations[0];
         let is_beside =
             move |slot: &&Entry| slot.location.spool == *spool && slot.location.name == *name;
-        self.slots().filter(is_beside).filter(|slot| self.is_ours(slot))
+        self.slots().filter(is_beside).filter(|slot| self.is_ours(slot) || self.has_other_key(slot))
     }
 
     fn all_orphans(&self) -> impl Iterator<Item = &Entry> {
@@ -115,6 +116,11 @@ impl Inventory {
     /// Returns whether this destination may deliver the slot's records.
     pub(crate) fn is_ours(&self, slot: &Entry) -> bool {
         self.searcher.claim(slot).may_deliver()
+    }
+
+    /// Returns whether only its key keeps this destination from delivering the slot's records.
+    pub(crate) fn has_other_key(&self, slot: &Entry) -> bool {
+        self.searcher.claim(slot) == Claim::OtherKey
     }
 
     /// Returns whether there is a slot, of a running process or not, that [is ours](Self::is_ours).
@@ -226,13 +232,16 @@ impl Inventory {
     }
 
     /// Returns whether the slot is an orphan whose space this client may free. That includes those
-    /// for another standard output, which possibly no process will ever deliver.
+    /// for another standard output or key, which possibly no process will ever deliver.
     fn may_reclaim(&self, slot: &Entry) -> bool {
-        use Claim::{OtherStream, Ours, UnknownDestination};
+        use Claim::{OtherKey, OtherStream, Ours, UnknownDestination};
 
         slot.location.name == self.searcher.name
             && slot.is_orphan()
-            && matches!(self.searcher.claim(slot), Ours | UnknownDestination | OtherStream)
+            && matches!(
+                self.searcher.claim(slot),
+                Ours | UnknownDestination | OtherStream | OtherKey
+            )
     }
 
     /// Lists the orphans whose space this client may free, and that still have an arena.
@@ -251,6 +260,13 @@ impl Inventory {
         let mut orphans = Vec::from_iter(read.chain(skipped));
         sort::by_key(&mut orphans, |(created_nanos, ..)| *created_nanos);
         orphans.into_iter().map(|(_, instance, bytes)| (instance, bytes)).collect()
+    }
+
+    /// Lists the orphans of another key that have neither an arena nor a segment.
+    pub(crate) fn emptied_of_other_keys(&self) -> Vec<InstanceId> {
+        let other = self.at_home().filter(|it| self.may_reclaim(it) && self.has_other_key(it));
+        let emptied = other.filter(|it| !it.has_arena() && it.segment_bytes() == 0);
+        emptied.map(|slot| slot.instance).collect()
     }
 
     /// Returns whether a running process may own or have adopted any of the application's slots.
@@ -275,9 +291,10 @@ impl Inventory {
     }
 
     /// Measures the space in bytes that arenas, ledgers and small metadata files occupy in the
-    /// spool directories of the orphans that this client may adopt. Segments are not counted.
+    /// spool directories of the orphans in this client's quota. Segments are not counted.
     pub(crate) fn orphan_overhead_bytes(&self) -> u64 {
-        let orphans = self.at_home().filter(|slot| slot.is_orphan() && self.is_ours(slot));
+        let orphans =
+            self.in_quota().filter(|it| it.location == self.locations[0] && it.is_orphan());
         let skipped = self.index.rows.iter().map(|row| row.overhead_bytes);
         orphans.map(|slot| self.overhead_bytes(slot)).chain(skipped).sum()
     }

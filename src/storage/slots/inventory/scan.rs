@@ -139,7 +139,7 @@ impl Scan {
 /// directory, but that does not exist or is empty, as after a cleanup job that deletes only files.
 ///
 /// Returns false if the spool directory's parent is missing too, because its file system may just
-/// not be mounted.
+/// not be mounted, or if this process sees another `/var/tmp` than the owner did.
 pub(super) fn has_lost_its_spool(slot: &Entry) -> bool {
     let spool_dir = slot.spool_dir();
     if !is_gone(&spool_dir) && !is_empty_but_for_the_lock(&spool_dir) {
@@ -154,4 +154,5 @@ pub(super) fn has_lost_its_spool(slot: &Entry) -> bool {
     recorded_dir == spool_dir
         && owner != process::token()
         && spool_dir.parent().is_some_and(Path::is_dir)
+        && !slot.notes().has_other_var_tmp(&slot.location.spool)
 }

@@ -38,7 +38,12 @@ pub(super) fn obstacle(slot: &FoundSlot) -> Option<String> {
             "it cannot be restored after the reboot; run this command as its user".to_owned(),
         );
     }
-    if !root.is_dir() {
+    if slot.has_hidden_spool() {
+        return Some(
+            "it is in another /var/tmp; run this command where that is visible".to_owned(),
+        );
+    }
+    if slot.is_out_of_reach() {
         return Some(format!("{} is missing; mount or create it", finder::shown(root)));
     }
 
