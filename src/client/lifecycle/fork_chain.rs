@@ -737,6 +737,13 @@ impl ForkChain {
         }
         self.start_for_refusals();
 
+        // A descendant that ends after the wait for its siblings must not fail the close.
+        let start = self.clock.moment();
+        let flush = |time: Duration| self.flush(Occasion::Timeout(time), &mut || true);
+        let mut is_inherited_sent =
+            !self.has_inherited_records() || deadline.filter(|it| !it.is_zero()).is_some_and(flush);
+        let deadline = deadline.map(|it| it.saturating_sub(self.clock.moment().since(start)));
+
         // SeqCst: pairs with the exchange in `start_at`. Either the starting thread sees the flag,
         // or this thread sees its lock.
         self.is_closed.store(true, Ordering::SeqCst);
@@ -745,8 +752,9 @@ impl ForkChain {
         let mut is_drained = true;
         if let Some(process) = self.process() {
             process.registry().close();
-            let deadline = deadline.unwrap_or_else(|| self.flush_for_close(process));
-            is_drained = process.stop(deadline);
+            let rest = deadline.or_else(|| self.flush_for_close(process));
+            is_inherited_sent |= deadline.is_none() && rest.is_some();
+            is_drained = process.stop(rest.unwrap_or_default());
         }
 
         self.leave_redo_logs();
@@ -760,7 +768,7 @@ impl ForkChain {
 
         // Release: publishes the final statistics and warnings.
         self.has_stopped.store(true, Ordering::Release);
-        is_drained && !self.has_inherited_records()
+        is_drained && (is_inherited_sent || !self.has_inherited_records())
     }
 
     /// Waits for delivery as long as a close does, but leaves the client open.
@@ -795,11 +803,14 @@ impl ForkChain {
     }
 
     /// Waits for the destinations while they make progress, which may take longer than
-    /// `close.deadline`. Returns the time that remains for the rest of the close.
-    fn flush_for_close(&self, process: &ProcessState) -> Duration {
+    /// `close.deadline`. Returns the time that remains for the rest of the close, or `None` if
+    /// records for a server remain.
+    fn flush_for_close(&self, process: &ProcessState) -> Option<Duration> {
         let deadline = self.settings.client.close_deadline;
         let start = self.clock.moment();
-        let Some(flusher) = process.flusher() else { return deadline };
+        let Some(flusher) = process.flusher() else {
+            return (!self.has_inherited_records()).then_some(deadline);
+        };
 
         // Children may have ended since the last scan.
         if let Some(pipeline) = process.pipeline() {
@@ -811,11 +822,11 @@ impl ForkChain {
         let is_sent = sending.wait(Occasion::Close, &mut || true)
             && self.flush_inherited(Occasion::Close, start, &mut || true);
         if !is_sent {
-            return Duration::ZERO;
+            return None;
         }
 
         let rest = deadline.saturating_sub(self.clock.moment().since(start));
-        if is_flushed { rest.max(STOP_TIME_MIN.min(deadline)) } else { rest }
+        Some(if is_flushed { rest.max(STOP_TIME_MIN.min(deadline)) } else { rest })
     }
 
     /// Stops this process's pipeline and removes its files, but leaves the client open. A later
