@@ -49,7 +49,7 @@ fn start_and_store(dir: &Path, topics: u64, first: u64) -> ReceiverProcess {
 }
 
 #[test]
-fn a_start_after_a_clean_stop_reads_no_segment_and_syncs_nothing() {
+fn a_start_after_a_clean_stop_reads_no_segment_and_syncs_only_its_directory() {
     let env = TestEnv::new();
     let [few, many] = [2, 42].map(|topics| {
         let dir = env.receiver_dir(topics);
@@ -58,7 +58,7 @@ fn a_start_after_a_clean_stop_reads_no_segment_and_syncs_nothing() {
         ReceiverProcess::start(&dir, &[]).terminate();
         cost_of_start(&env, &dir)
     });
-    assert_eq!((few.syncs, many.syncs), (0, 0));
+    assert_eq!((few.syncs, many.syncs), (1, 1));
     assert!(many.bytes_read <= few.bytes_read + 40 * TOPIC_BYTES_MAX, "{few:?} {many:?}");
 }
 
@@ -71,7 +71,7 @@ fn a_start_after_a_kill_scans_and_syncs_the_topics_written_since_the_clean_stop(
     start_and_store(&dir, 3, RECORDS.into()).kill();
     let killed = cost_of_start(&env, &dir);
     let segment_bytes = fs::metadata(dir.join("t0-0/00000000000000000000.log")).unwrap().len();
-    assert_eq!(killed.syncs, 3 * 2, "each segment and its directory");
+    assert_eq!(killed.syncs, 1 + 3 * 2, "the store, and each segment and its directory");
     assert!(killed.bytes_read > clean.bytes_read + 2 * segment_bytes, "{clean:?} {killed:?}");
     start_and_store(&dir, 3, 2 * u64::from(RECORDS)).terminate();
 }

@@ -243,10 +243,11 @@ fn check_large(dirs: &[PathBuf], accepted: u64) -> OutcomeCounts {
     let mut seen = vec![0u64; LARGE_RECORDS as usize];
     for text in delivered::texts(dirs, "large").into_values().flatten() {
         let text = String::from_utf8(text).unwrap();
-        let message = text.split_once("\"message\":\"").map_or("", |(_, message)| message);
+        let rest = text.split_once("\"message\":\"").map_or("", |(_, rest)| rest);
+        let message = rest.split_once('"').map_or("", |(message, _)| message);
         let sequence: u64 = message.split(' ').next().unwrap().parse().unwrap();
         let characters = control_characters(sequence) as usize;
-        let expected = format!("{sequence:08} {}\"}}", "\\u0001".repeat(characters));
+        let expected = format!("{sequence:08} {}", "\\u0001".repeat(characters));
         counts.corrupted += u64::from(message != expected);
         seen[sequence as usize] += 1;
         counts.reordered += u64::from(sequence < next);

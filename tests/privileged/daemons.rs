@@ -192,8 +192,12 @@ fn clean_restarts_report_no_loss_even_after_a_reboot() {
     for _ in 0..3 {
         wait_for(fork(|| {
             let builder = Client::builder().url(&host.url_with_spool_dir());
-            // SAFETY: ends a forked child, with a status that fails the test.
-            let client = builder.on_warning(|_| unsafe { libc::_exit(3) }).open().unwrap();
+            let fail = |warning: &logdrive::Warning| {
+                eprintln!("unexpected warning: {warning}");
+                // SAFETY: ends a forked child, with a status that fails the test.
+                unsafe { libc::_exit(3) }
+            };
+            let client = builder.on_warning(fail).open().unwrap();
             client.info("starting");
             await_next_run(&client);
             client.info("serving");
