@@ -212,7 +212,7 @@ fn the_backlogs_of_changing_keys_share_the_quota_and_their_loss_is_reported() {
     let slots = || slots_below(&env.spool_dir());
     let leave_half_of_the_quota = |key| {
         let client = open(&of_shop(&env, &url(key)));
-        (0..8000).for_each(|_| _ = client.info("x".repeat(1000).as_str()));
+        (0..8000).for_each(|_| client.info("x".repeat(1000).as_str()));
         client.close(Duration::from_millis(200)).unwrap_err();
     };
 
