@@ -55,8 +55,8 @@ sidecar:
   serviceNames: false
   # The annotations of pods to add to their records.
   includeAnnotations: []
-  # The value of --records: lines or a regex. By default, stack traces are joined.
-  records: ""
+  # The value of --records: lines, traces or a regex.
+  records: traces
   # The disk space for logs that the kubelet has deleted and the sidecar has not read, as when its
   # spool is full. Beyond it, the oldest are lost. Give a size, or `auto` to keep a fifth of the disk
   # free. With "", they can fill the node's disk.

@@ -245,7 +245,9 @@ fn a_client_whose_disk_fills_up_continues_in_shared_memory() {
 
         let _receiver = machine.receive();
         machine.serve(platform);
-        assert_eq!([machine.count_received("first"), machine.count_received("last")], [1, 1]);
+        assert_eq!(machine.count_received("first"), 1);
+        // A call that meets the closing of the first run's rings is repeated in the next run.
+        assert!(matches!(machine.count_received("last"), 1 | 2));
     }
 }
 

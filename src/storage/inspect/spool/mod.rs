@@ -75,7 +75,7 @@ pub struct Bound {
 /// # Errors
 ///
 /// When the directory cannot be listed. Errors in single files are returned in
-/// [`SpoolView::problems`].
+/// `SpoolView::problems`.
 pub fn read(dir: &Path, instance: InstanceId) -> Result<SpoolView, SourceError> {
     let mut unlimited = u64::MAX;
     read_within(dir, instance, &mut unlimited).map(|(view, _is_whole)| view)
