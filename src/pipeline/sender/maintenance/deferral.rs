@@ -11,7 +11,7 @@
 //!   that time is at most 3/4 of `ring.full_deadline`, and the spool must also have released no
 //!   segment for as long.
 //! * The backlog exceeds a quarter of the quota, unless log calls wait for room.
-//! * `spool.dir` is set, since a disk would have more to write, or the codec is `auto`.
+//! * `spool.sync` is set, since a disk would have more to write, or the codec is `auto`.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -22,6 +22,7 @@ use crate::pipeline::sender::context::SenderContext;
 use crate::pipeline::sender::maintenance::quota;
 use crate::primitives::ids::Moment;
 use crate::storage::spool::Frame;
+use crate::sys::fs::file::Sync;
 
 /// The sender keeps up while no record has been in a spool for this long.
 const LAG_MAX: Duration = Duration::from_secs(1);
@@ -45,8 +46,8 @@ impl Deferral {
         }
 
         let keeps_up = self.keeps_up(cx);
-        // On a disk, the additional writes would cost more than the compression.
-        let defers = keeps_up && cx.settings.spool.dir.is_none() && has_room(cx);
+        // Without a sync, most segments are deleted before the kernel writes them to a disk.
+        let defers = keeps_up && cx.settings.spool.sync == Sync::None && has_room(cx);
         cx.topic_metadata.set_defers_compression(defers);
 
         if !keeps_up && cx.backlog.own().reader.is_crowded() && compress_any(cx) {

@@ -23,6 +23,15 @@ fn uncompressed_records_are_sent_compressed() {
 }
 
 #[test]
+fn a_synced_spool_stores_them_compressed() {
+    let mut scenario = repetitive();
+    scenario.setup.options += "&spool.sync=batch";
+    add(&mut scenario, 1_000, log(10, 100, 5_000));
+    let report = play(&scenario);
+    assert!(report.stored_bytes_max < 10_000, "{}", report.stored_bytes_max);
+}
+
+#[test]
 fn a_spool_of_uncompressed_records_makes_room_in_an_outage() {
     let mut scenario = repetitive();
     // The sender does not run between these groups, so all of them are stored uncompressed.
