@@ -49,6 +49,11 @@ impl Waker {
     fn is_lost(&self) -> bool {
         self.0.lock().as_ref().is_none_or(|end| end.is_lost())
     }
+
+    /// Like [`Waker::is_lost`], but relies on the latest check, which each wake-up makes.
+    fn is_known_lost(&self) -> bool {
+        self.0.lock().as_ref().is_none_or(|end| end.as_last_checked().is_err())
+    }
 }
 
 /// A socket that is ready.
@@ -190,8 +195,9 @@ impl Poller {
         for event in &self.events {
             match event.token() {
                 WAKER => {
-                    if let Some(queue) = &self.queue {
-                        queue.discard_wake_ups();
+                    // An event without a wake-up may be the close of the other end.
+                    if !self.queue.as_ref().is_some_and(Queue::discard_wake_ups) {
+                        let _known_to_the_next_wait = self.waker.is_lost();
                     }
                 }
                 Token(index) => handle(Ready {
@@ -229,7 +235,7 @@ impl Poller {
     /// its descriptors.
     fn queue(&mut self) -> io::Result<&Queue> {
         let queue = match self.queue.take() {
-            Some(queue) if !queue.is_lost() && !self.waker.is_lost() => queue,
+            Some(queue) if !queue.is_lost() && !self.waker.is_known_lost() => queue,
             Some(lost) => {
                 lost.close();
                 self.reopen()?

@@ -66,13 +66,17 @@ impl StatsFileWriter {
         let is_there = |file: &Descriptor<File>| file.metadata().is_ok_and(|it| it.nlink() > 0);
         let file = match self.file.take().filter(is_there) {
             Some(file) => file,
-            None => Descriptor::at(create(&self.path)?, &self.path),
+            None => {
+                let file = Descriptor::at(create(&self.path)?, &self.path);
+                file.get()?;
+                file
+            }
         };
 
         self.writes += 1;
         let bytes = half(self.writes, text);
         let offset = self.writes % 2 * HALF_BYTES;
-        let written = file.get()?.write_all_at(&bytes, offset);
+        let written = file.as_last_checked()?.write_all_at(&bytes, offset);
         self.file = Some(file);
         written
     }
