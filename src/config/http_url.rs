@@ -1,8 +1,8 @@
 //! The URL of an HTTP server other than the destination, such as an issuer of tokens.
 
 use std::fmt;
-use std::net::IpAddr;
 
+use crate::outputs::request::is_loopback;
 use crate::outputs::transport::host::{authority, parse_host};
 
 const URL_BYTES_MAX: usize = 4096;
@@ -35,7 +35,7 @@ impl HttpUrl {
     }
 
     pub(crate) fn is_loopback(&self) -> bool {
-        self.host == "localhost" || self.host.parse().is_ok_and(|it: IpAddr| it.is_loopback())
+        is_loopback(&self.host)
     }
 
     /// Returns the host, with its port unless that is the default. Some issuers copy it from the

@@ -1,6 +1,7 @@
 //! The configurable parts of an HTTP request.
 
 use std::fmt;
+use std::net::IpAddr;
 
 use crate::outputs::sasl::Secret;
 
@@ -17,6 +18,8 @@ pub struct HttpOptions {
     pub is_tls: bool,
     /// Whether the token comes from an OAuth server, and so is not an API key.
     pub has_oauth_token: bool,
+    /// Whether requests to a loopback address are sent without gzip.
+    pub is_plain_on_loopback: bool,
 }
 
 impl fmt::Debug for HttpOptions {
@@ -24,6 +27,11 @@ impl fmt::Debug for HttpOptions {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("HttpOptions").finish_non_exhaustive()
     }
+}
+
+/// Returns whether `host` is this host by its spelling alone.
+pub(crate) fn is_loopback(host: &str) -> bool {
+    host == "localhost" || host.parse().is_ok_and(|it: IpAddr| it.is_loopback())
 }
 
 /// An HTTP request header that the user has configured, with its current value.

@@ -3,9 +3,11 @@
 use std::fs;
 use std::net::TcpListener;
 use std::path::PathBuf;
+use std::time::Duration;
 
 use logdrive::{Client, Config, Severity};
 
+use crate::support::endpoint::Endpoint;
 use crate::support::proxy::Proxy;
 use crate::support::random::Random;
 use crate::support::scripted::{Fault, ScriptedReceiver};
@@ -182,4 +184,23 @@ fn a_connection_rebinds_after_its_limit_of_records() {
     let stats = client.close(wait::TIMEOUT).unwrap();
     // The limit has a jitter of 15%.
     assert!((2..=3).contains(&stats.sender.rebinds), "{stats:?}");
+}
+
+#[test]
+fn only_otlp_goes_uncompressed_to_a_loopback_address() {
+    for (scheme, options, is_compressed) in
+        [("otlp", "", false), ("otlp", "codec=lz4", true), ("http", "", true)]
+    {
+        let env = TestEnv::new();
+        let server = Endpoint::start(|_| (200, String::new()));
+        let url = env.url_with_scheme(scheme, &[server.address], options);
+        let client = Client::open(&url).unwrap();
+
+        // A batch that does not shrink is never compressed.
+        client.log(Severity::Info, "again and ".repeat(100)).unwrap();
+        client.close(Duration::from_secs(60)).unwrap();
+
+        let [request] = &server.requests()[..] else { panic!("{url}: not one request") };
+        assert_eq!(request.contains("Content-Encoding: gzip"), is_compressed, "{url}");
+    }
 }

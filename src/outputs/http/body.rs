@@ -18,6 +18,7 @@ pub(super) struct Batch {
     pub(super) style: Style,
     pub(super) portion: Portion,
     pub(super) source: Source,
+    pub(super) may_compress: bool,
 }
 
 /// Encodes as many records of `batches` as fit into one request body. Each batch is paired with its
@@ -53,7 +54,7 @@ pub(super) fn encode(service: &dyn Service, batches: Vec<(Batch, Vec<u8>)>, sign
 struct Piece {
     bytes: Vec<u8>,
     records: u32,
-    /// Whether the batch is stored compressed.
+    /// Whether the batch is stored compressed, and may be sent so.
     is_compressed: bool,
 }
 
@@ -77,7 +78,7 @@ fn encode_batch(
             return None;
         }
         if part.fits(bytes.len()) {
-            let is_compressed = header.codec != Codec::None;
+            let is_compressed = batch.may_compress && header.codec != Codec::None;
             return Some(Piece { bytes, records: part.taken, is_compressed });
         }
         start.records_max = part.taken - 1;

@@ -14,7 +14,7 @@ use crate::outputs::aws::refusal::Refusal;
 #[cfg(feature = "tls")]
 use crate::outputs::aws::request::{RequestSigner, unambiguous};
 use crate::outputs::http::status::Reply;
-use crate::outputs::request::HttpOptions;
+use crate::outputs::request::{HttpOptions, is_loopback};
 use crate::outputs::sasl::{Credentials, Secret, joined};
 use crate::outputs::session::{Answer, Broken, ConnectionInfo};
 use crate::record::redact::without_credentials;
@@ -28,6 +28,8 @@ pub(crate) struct Head {
     /// Header lines, each ending in CRLF.
     lines: Zeroizing<Vec<u8>>,
     has_content_type: bool,
+    /// Whether requests may use gzip.
+    pub(crate) may_compress: bool,
     /// The secrets to redact from server messages.
     secrets: Vec<Secret>,
     #[cfg(feature = "tls")]
@@ -74,6 +76,7 @@ impl Head {
             options: options.clone(),
             lines: joined(&Vec::from_iter(pieces)),
             has_content_type: is_custom("Content-Type"),
+            may_compress: !(options.is_plain_on_loopback && is_loopback(info.host)),
             secrets,
             #[cfg(feature = "tls")]
             signer: match info.credentials.map(Arc::as_ref) {

@@ -241,6 +241,7 @@ impl Session for HttpSession {
             style: batch.style,
             portion: batch.portion,
             source: batch.source,
+            may_compress: self.head.may_compress,
         });
         true
     }

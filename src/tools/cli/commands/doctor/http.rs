@@ -35,7 +35,7 @@ pub(super) fn check(
     let head =
         Head::new(&settings.http.request, api.token_kind, &probe.connection_info(connection)?)?;
     let target = head.target(&api.path(&settings.topic));
-    let body = body::framed(api.probe.body, settings.batch.codec, head.signing("POST", &target));
+    let body = body::framed(api.probe.body, codec(probe, &head), head.signing("POST", &target));
     let response = exchange(connection, head.post(&target, api.content_type), &body)
         .map_err(|error| probe.mismatch(error))?;
 
@@ -82,10 +82,15 @@ pub(super) fn check(
     Ok(Verdict::default())
 }
 
+/// Returns the codec that decides whether real requests are compressed.
+fn codec(probe: &Probe<'_>, head: &Head) -> Codec {
+    if head.may_compress { probe.settings.batch.codec } else { Codec::None }
+}
+
 /// Returns whether the server accepts the request that has failed if it is not compressed. Solr,
 /// for one, ignores `Content-Encoding`.
 fn needs_plain_body(probe: &Probe<'_>, head: &Head, target: &str, api: &HttpApi) -> bool {
-    if probe.settings.batch.codec == Codec::None {
+    if codec(probe, head) == Codec::None {
         return false;
     }
     let Ok(mut connection) = probe.connect() else { return false };
