@@ -1,16 +1,16 @@
 /* A server with its own log function. It starts as root, and its worker runs as another user.
  *
  *   cc daemon.c -o daemon $(pkg-config --cflags --libs logdrive)
- *   sudo ./daemon 'receivers://127.0.0.1:9092/app?name=shop&poll.wake=true' 65534
+ *   sudo ./daemon 'receivers://127.0.0.1:9092/app?name=shop' 65534
  *
  * Each line of standard input is a request, and "crash" aborts the worker. SIGUSR1 reopens the log
  * files, and SIGHUP reloads the configuration.
  *
- * With poll.wake, a quiet client sleeps until it is needed. To write a file too, in place of your
- * own, add &destination.file=file:///var/log/shop.log&direct_writes=true to the URL. A call then
- * normally writes its line before it returns. If its thread has any signal blocked, it leaves that
- * to the background thread, because it might be inside a signal handler. Both options are off by
- * default, because they add system calls to some log calls.
+ * To write a file too, in place of your own, add
+ * &destination.file=file:///var/log/shop.log&direct_writes=true to the URL. A call then normally
+ * writes its line before it returns. If its thread has any signal blocked, it leaves that to the
+ * background thread, because it might be inside a signal handler. direct_writes is off by default,
+ * because it adds system calls to log calls.
  *
  * A daemon needs no crash handler. The last records arrive once another worker, or the program's
  * next start, has called logdrive_reopen or logged.

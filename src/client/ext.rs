@@ -177,7 +177,7 @@ impl ClientExt for Client {
     }
 
     fn lease(config: &Config, start: Start, stream: Option<&str>) -> Result<SharedHandle, Error> {
-        SharedHandle::take(&config.for_adapter(), start, stream)
+        SharedHandle::take(config, start, stream)
     }
 
     fn start_now(&self) -> Result<(), Error> {

@@ -234,31 +234,3 @@ fn close_unless_shared(client: &Client, ticket: u64) {
     let timeout = if is_flushed { CLOSE_TIMEOUT } else { Duration::ZERO };
     let _reported_as_a_warning = client.clone().close(timeout);
 }
-
-#[cfg(all(test, not(any(loom, miri))))]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn adapters_wake_the_batcher_unless_an_option_says_how_to_poll() {
-        let dir = tempfile::tempdir().unwrap();
-        let base = format!("stdout://?name=waking&ring.dir={}", dir.path().display());
-        for (options, for_adapter, for_program) in [
-            ("destination.b=stderr://", true, false),
-            ("poll.wake=false", false, false),
-            ("poll.idle=50ms", false, false),
-            ("destination.b=stderr://&destination.b.poll.idle=5ms", false, false),
-            ("poll.idle=5ms&poll.wake=true", true, true),
-        ] {
-            let config = Config::from_url(&format!("{base}&{options}")).unwrap();
-            assert_eq!(config.settings().unwrap().batch.poll_wake, for_program, "{options}");
-
-            let handle = Client::lease(&config, Start::Lazy, None).unwrap();
-            let settings = handle.client().fork_chain().settings();
-            assert_eq!(settings.batch.poll_wake, for_adapter, "{options}");
-            for destination in &settings.destinations {
-                assert_eq!(destination.batch.poll_wake, for_adapter, "{options}");
-            }
-        }
-    }
-}

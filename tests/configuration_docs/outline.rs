@@ -31,7 +31,7 @@ pub const ESSENTIAL: [(&str, &str, &str); 10] = [
 /// table. Those values stay, because released programs read them.
 pub const WHILE_UNSET: [(&str, &str); 4] = [
     ("flush_on_signal", "only SIGTERM and SIGHUP, and only if they have no handler"),
-    ("linger", "`100ms` for most batches to a server, otherwise `20ms`"),
+    ("linger", "`100ms` to `1s` for most batches to a server, otherwise `20ms`"),
     ("rebind.interval", "`1m` for a connection that has carried records, otherwise `5m`"),
     ("workers", "automatic"),
 ];

@@ -374,7 +374,7 @@ impl Example {
 fn the_examples_records_arrive_after_a_reload_a_crash_and_an_outage() {
     let host = Host::new();
     let copy = format!("destination.copy=file://{}", host.path("app.log").display());
-    let url = format!("{}&poll.wake=true&{copy}", host.url_with_spool_dir());
+    let url = format!("{}&{copy}", host.url_with_spool_dir());
     let mut example = Example::start(&url, host.dir.path());
     let await_line = |text: &str| {
         until(text, || host.lines("app.log").iter().any(|line| line.contains(text)));

@@ -11,7 +11,7 @@ use crate::pipeline::shared::context::DestinationContext;
 use crate::pipeline::shared::notifier::Notifier;
 use crate::primitives::event::Event;
 use crate::storage::slots;
-use crate::storage::slots::{Slot, SlotDirs};
+use crate::storage::slots::{Platform, Slot, SlotDirs};
 use crate::storage::spool::DiskStatus;
 use crate::sys::fs::file;
 
@@ -27,6 +27,8 @@ pub(crate) struct DurabilityWarnings {
     /// How often the spool had fallen back from its files to memory when the last event was
     /// emitted.
     fallbacks_reported: u64,
+    /// Whether the next run finds the arena's file, however this process is stopped.
+    pub(super) do_rings_outlast_kill: bool,
 }
 
 impl DurabilityWarnings {
@@ -36,13 +38,15 @@ impl DurabilityWarnings {
         let spool = Arc::clone(spool);
         let spool_root = root_of(slot.spool_dir());
         let notifier = shared.notifier.clone();
-        let durability = Self { notifier, spool, spool_root, fallbacks_reported: 0 };
+        let user = file::effective_user();
+        let do_rings_outlast_kill =
+            outlasts_kill(&slot.arena_path(), &shared.settings, Platform::current(), user);
+        let durability =
+            Self { notifier, spool, spool_root, fallbacks_reported: 0, do_rings_outlast_kill };
 
-        if is_ephemeral(&shared.settings, file::effective_user()) {
+        if is_ephemeral(&shared.settings, user) {
             durability.warn_ephemeral_dir();
-        } else if shared.destination == 0
-            && loses_recorder(&shared.settings, file::effective_user())
-        {
+        } else if shared.destination == 0 && loses_recorder(&shared.settings, user) {
             durability.warn(
                 "the flight recorder is lost in a crash, because systemd deletes the files of a dynamic \
                  user in /dev/shm; set RuntimeDirectory= and RuntimeDirectoryPreserve=yes in the unit, \
@@ -87,13 +91,27 @@ impl DurabilityWarnings {
 /// happens if the user ID `user` comes from `DynamicUser=`, and neither an option nor
 /// `StateDirectory=` gives it a directory.
 pub(crate) fn is_ephemeral(settings: &Settings, user: u32) -> bool {
-    let is_default = settings.spool.dir.is_none() && settings.ring.dir.is_none();
-    is_default && DYNAMIC_USERS.contains(&user) && SlotDirs::of(settings).is_volatile()
+    settings.spool.dir.is_none()
+        && deletes_rings(settings, user)
+        && SlotDirs::of(settings).is_volatile()
 }
 
 /// Returns whether systemd will delete the flight recorder before it can be recovered.
 fn loses_recorder(settings: &Settings, user: u32) -> bool {
-    settings.ring.recorder.is_some() && settings.ring.dir.is_none() && DYNAMIC_USERS.contains(&user)
+    settings.ring.recorder.is_some() && deletes_rings(settings, user)
+}
+
+/// Returns whether systemd will delete the rings when this service stops.
+fn deletes_rings(settings: &Settings, user: u32) -> bool {
+    settings.ring.dir.is_none() && DYNAMIC_USERS.contains(&user)
+}
+
+/// Returns whether the file `arena` remains after any kill. A container is often removed together
+/// with its files, unless they are on a volume.
+fn outlasts_kill(arena: &Path, settings: &Settings, platform: Platform, user: u32) -> bool {
+    // The path decides, because the rings fall back to shared memory if `state.dir` is unusable.
+    let is_on_volume = settings.ring.state_dir.as_ref().is_some_and(|dir| arena.starts_with(dir));
+    is_on_volume || !(platform.is_container() || deletes_rings(settings, user))
 }
 
 /// Returns the root directory that contains the slot directory `slot_dir`. Warnings name the root,
@@ -104,7 +122,36 @@ fn root_of(slot_dir: &Path) -> PathBuf {
 
 #[cfg(test)]
 mod tests {
+    use super::*;
     use crate::config::Config;
+
+    #[test]
+    fn rings_outlast_a_kill_on_a_host_and_in_a_state_directory() {
+        const DYNAMIC: u32 = 61_184;
+        const SHARED: &str = "/dev/shm/logdrive/app/arena";
+        const ON_VOLUME: &str = "/data/app/arena";
+
+        for (platform, user, options, arena, expected) in [
+            (Platform::Host, 1_000, "", SHARED, true),
+            (Platform::Host, 1_000, "spool.dir=/data", SHARED, true),
+            (Platform::PrivateUnit, 1_000, "", SHARED, true),
+            (Platform::PrivateUnit, DYNAMIC, "spool.dir=/data", SHARED, false),
+            (Platform::PrivateUnit, DYNAMIC, "state.dir=/data", ON_VOLUME, true),
+            (Platform::Container, 0, "", "/var/tmp/logdrive-0/app/arena", false),
+            (Platform::Container, 0, "spool.dir=/data", SHARED, false),
+            (Platform::Container, 0, "ring.dir=/data", ON_VOLUME, false),
+            (Platform::ContainerWithOuterMemory, 0, "", SHARED, false),
+            (Platform::ContainerWithOuterMemory, 0, "state.dir=/data", ON_VOLUME, true),
+            // The volume was unusable.
+            (Platform::ContainerWithOuterMemory, 0, "state.dir=/data", SHARED, false),
+        ] {
+            let config = Config::from_url(&format!("kafka://host/topic?{options}")).unwrap();
+            let settings = config.settings().unwrap();
+
+            let outlasts = outlasts_kill(Path::new(arena), &settings, platform, user);
+            assert_eq!(outlasts, expected, "{platform:?}, {user}, {options}, {arena}");
+        }
+    }
 
     #[test]
     fn the_default_directory_of_a_dynamic_user_is_ephemeral() {

@@ -23,14 +23,16 @@ impl Polling {
         Self { pause: settings.batch.poll_busy, busy_at: now, alarm: Alarm::Off }
     }
 
-    pub(super) fn pause(&self, settings: &Settings) -> Duration {
+    /// `linger_at_rate` is zero unless the linger follows the rate.
+    pub(super) fn pause(&self, settings: &Settings, linger_at_rate: Duration) -> Duration {
         if self.alarm < Alarm::Errors {
             return self.pause;
         }
 
-        // The statistics and the limits of a batch must not wait for a longer linger.
-        let linger = linger::usual(settings).min(linger::FOR_SERVERS);
-        self.pause.max(linger)
+        // A batch that reaches its limits must not wait for a long `linger` that the user has set.
+        let pause = self.pause.max(linger::usual(settings).min(linger::FOR_SERVERS));
+        // The flight recorder's crash report takes its time from the latest poll.
+        if settings.ring.recorder.is_some() { pause } else { pause.max(linger_at_rate) }
     }
 
     /// Starts again from `pause`, after a drain that has found records.

@@ -11,7 +11,7 @@ const STATE_SUBDIRECTORY: &str = "logdrive";
 
 /// What the process runs in.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Platform {
+pub(crate) enum Platform {
     Host,
     /// A systemd unit with `PrivateTmp=`.
     PrivateUnit,
@@ -22,7 +22,11 @@ pub(super) enum Platform {
 }
 
 impl Platform {
-    pub(super) fn is_container(self) -> bool {
+    pub(crate) fn current() -> Self {
+        Environment::get().platform
+    }
+
+    pub(crate) fn is_container(self) -> bool {
         matches!(self, Self::Container | Self::ContainerWithOuterMemory)
     }
 }

@@ -61,6 +61,7 @@ mod workers;
 
 pub(crate) use base::{Base, former_roots, has_server};
 pub(crate) use default_disk::{DefaultDisk, sync_slot};
+pub(crate) use environment::Platform;
 #[cfg(feature = "cli")]
 pub(crate) use environment::state_directory;
 pub(crate) use inventory::contents::{COUNTED_BYTES_MAX, Contents};

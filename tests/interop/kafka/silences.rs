@@ -1,4 +1,4 @@
-//! With `poll.wake`, real lines reach Apache Kafka exactly once through silences, changing rates
+//! Real lines reach Apache Kafka exactly once through silences, changing rates
 //! and kills.
 
 use std::fs;
@@ -89,7 +89,7 @@ fn start_broker(env: &TestEnv, partitions: u32) -> (Peer, String) {
     let mut kafka = Peer::kafka("kafka-4", 1, &[LONG_SESSION]);
     kafka.execute(&format!("create silences {partitions} 1"));
     let url = format!(
-        "kafka://{}/silences?name=silences&poll.wake=true&ring.full=block&ring.full_deadline=60s\
+        "kafka://{}/silences?name=silences&ring.full=block&ring.full_deadline=60s\
          &ring.dir={}",
         kafka.bootstrap,
         env.ring_dir().display()
