@@ -36,7 +36,7 @@ SHORT_JOBS = 40
 
 
 def command_of(name: str, file: Path, port: int) -> list[str]:
-    to = f"--to=otlp://127.0.0.1:{port}/app?name=bench&ring.dir={file.parent}/rings"
+    to = f"--to=otlp://127.0.0.1:{port}/app?name=bench&codec=lz4&ring.dir={file.parent}/rings"
     tail = [f"--tail={file}", f"--spool={file.parent}/spool"]
     return {
         "cat": ["cat"],

@@ -33,10 +33,12 @@ class Sender:
     label: str
     # What the service attaches to its logger.
     output: str
-    # A Kafka producer's properties, or OpenTelemetry's environment variables.
+    # A Kafka producer's properties, or environment variables.
     settings: dict[str, str] = dataclasses.field(default_factory=dict)
     # `cost` or `outage`, unless it takes part in both.
     only: str | None = None
+    # Whether it differs from another sender only at low rates, and so is not measured at high ones.
+    is_only_quiet: bool = False
 
 
 @dataclasses.dataclass(frozen=True)
@@ -57,15 +59,27 @@ class Contender:
 
     @property
     def topic(self) -> str:
-        """Has the same length for all contenders, because requests carry it."""
+        """Also logdrive's `name`. It has the same length for all, because requests carry it."""
         return f"shop-{zlib.crc32(self.name.encode()):08x}"
 
 
 LOGDRIVE = Sender("logdrive", "logdrive")
+# The variable is how a client recognizes a pod, where it keeps a linger of 100 ms.
+IN_POD = Sender(
+    "logdrive in a pod", "logdrive", {"KUBERNETES_SERVICE_HOST": "unused"}, "cost", is_only_quiet=True
+)
 ACCELERATED = Sender("logdrive, `accelerate()`", "accelerated", only="cost")
 OTEL = Sender("OpenTelemetry", "otel", OTEL_GZIP, only="cost")
 OTEL_DEFAULTS = Sender("OpenTelemetry, defaults", "otel")
 RDKAFKA = Sender("librdkafka", "kafka", LIBRDKAFKA, only="cost")
+# logdrive's linger on a quiet host.
+RDKAFKA_SLOW = Sender(
+    "librdkafka, 1 s",
+    "kafka",
+    {**LIBRDKAFKA, "linger.ms": "1000", "sticky.partitioning.linger.ms": "2000"},
+    "cost",
+    is_only_quiet=True,
+)
 RSYSLOG_BUFFERED = Sender("rsyslog, buffered file", "buffered-file", LIBRDKAFKA)
 # It shows the cost of the service's own loop and of spdlog's formatting.
 NULL_SINK = Sender("null sink", "null")
@@ -76,13 +90,16 @@ RECEIVERS = "three receivers"
 ROUTES = {
     ("spdlog", "Kafka"): [
         LOGDRIVE,
+        IN_POD,
         RDKAFKA,
+        RDKAFKA_SLOW,
         Sender("librdkafka, defaults", "kafka"),
         Sender("rsyslog, flushed file", "flushed-file", LIBRDKAFKA),
         RSYSLOG_BUFFERED,
     ],
     ("Logback", "Kafka"): [
         LOGDRIVE,
+        IN_POD,
         Sender("Kafka appender", "kafka", JAVA_PRODUCER, only="cost"),
         Sender("Kafka appender, defaults", "kafka"),
         Sender("Kafka appender, `max.block.ms=0`", "kafka", {"max.block.ms": "0"}, only="outage"),
@@ -90,24 +107,27 @@ ROUTES = {
     ],
     ("Log4j", "Kafka"): [
         LOGDRIVE,
+        IN_POD,
         Sender("Kafka appender", "kafka", JAVA_PRODUCER, only="cost"),
         Sender("Kafka appender, defaults", "synchronous-kafka"),
         Sender("Kafka appender, async logger", "queued-kafka", only="outage"),
     ],
     ("Python", "Kafka"): [
         LOGDRIVE,
+        IN_POD,
         ACCELERATED,
         Sender("confluent-kafka", "kafka", LIBRDKAFKA, only="cost"),
         Sender("confluent-kafka, defaults", "kafka"),
     ],
     ("spdlog", "OTLP"): [
         LOGDRIVE,
+        IN_POD,
         # conda-forge builds the C++ SDK without gzip.
         Sender("OpenTelemetry, no gzip", "otel", OTEL_BATCHES, only="cost"),
         OTEL_DEFAULTS,
     ],
-    ("Logback", "OTLP"): [LOGDRIVE, OTEL, OTEL_DEFAULTS],
-    ("Python", "OTLP"): [LOGDRIVE, ACCELERATED, OTEL, OTEL_DEFAULTS],
+    ("Logback", "OTLP"): [LOGDRIVE, IN_POD, OTEL, OTEL_DEFAULTS],
+    ("Python", "OTLP"): [LOGDRIVE, IN_POD, ACCELERATED, OTEL, OTEL_DEFAULTS],
 }
 
 # librdkafka is the closest peer, so the mode `cost` compares these in more detail.

@@ -52,6 +52,8 @@ def warm_up(seconds: float, driver: Driver) -> None:
 def measure_run(results: Results, case: str, load: Load, seed: int, driver: Driver) -> None:
     if CASES[case].is_only_detailed and driver.contender not in DETAILED:
         return
+    if CASES[case].takes_turns and driver.contender.sender.is_only_quiet:
+        return
 
     before = driver.usage()
     driver.log(load, seed)

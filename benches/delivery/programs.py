@@ -51,7 +51,7 @@ class Programs:
     certificate: Path
     # For programs, their configuration and their log files.
     work: Path
-    # In place of logdrive's default directory, which is on tmpfs too but would outlive the run.
+    # On tmpfs, for the times of the calls.
     memory: Path
 
     @property
@@ -92,12 +92,13 @@ class Programs:
             target = str(file)
             agent = rsyslog.command(file, address, contender.topic, assignments(sender.settings))
         else:
+            environment |= sender.settings
             target = self.url(contender, address)
 
         return Commands(self.service(contender, target, producer), agent, environment)
 
     def url(self, contender: Contender, address: str) -> str:
-        options = f"name=shop&ring.dir={self.memory / contender.name}"
+        options = f"name={contender.topic}"
         if contender.protocol == "Kafka":
             return f"kafka://{address}/{contender.topic}?{options}"
         if contender.protocol == KAFKA_TLS:
@@ -105,7 +106,8 @@ class Programs:
             return f"kafka+tls://{address}/{contender.topic}?{options}"
         if contender.protocol == RECEIVERS:
             return f"receivers://{address}/{contender.topic}?{options}"
-        return f"otlp://{address}/shop?{options}"
+        # The server stands for a remote one, so it gets gzip although its address is a loopback one.
+        return f"otlp://{address}/shop?{options}&codec=lz4"
 
     def service(self, contender: Contender, target: str, producer: dict[str, str]) -> list[str]:
         output = contender.sender.output

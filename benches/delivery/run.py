@@ -34,7 +34,7 @@ from driver import Driver
 from fleet import Fleet
 from programs import Programs
 from results import Results
-from rig import ROOT, Rig
+from rig import ROOT, Rig, own_name
 from tables import catch_up_table, cost_tables, outage_table
 from workload import mean_message_bytes, write_corpus
 
@@ -79,6 +79,7 @@ def measure(options: argparse.Namespace, contenders: list[Contender], results: R
         drivers = []
         for contender in contenders:
             results.discard(contender)
+            rig.enter_context(own_name(contender.topic))
             errors = results.file(contender).with_suffix(".stderr")
             errors.write_text("")
             driver = Driver(contender, programs, servers.destinations[contender.topic], errors)

@@ -8,6 +8,7 @@ from contenders import (
     ACCELERATED,
     CATCHING_UP,
     DETAILED,
+    IN_POD,
     LOGDRIVE,
     NULL_SINK,
     Contender,
@@ -42,10 +43,12 @@ def cpu_cell(results: Results, contender: Contender, case: str) -> str:
         return MISSING
 
     cell = rounded(median(runs, "cpu_us"))
-    ours = results.read(dataclasses.replace(contender, sender=LOGDRIVE), case)
-    if ours and contender.sender not in (LOGDRIVE, ACCELERATED, NULL_SINK):
-        ratio = median(ours, "cpu_us") / median(runs, "cpu_us")
-        cell += f" ({ratio:.2f})" if ratio >= 0.01 else f" ({ratio:.1g})"
+    ours = [dataclasses.replace(contender, sender=sender) for sender in (LOGDRIVE, IN_POD)]
+    our_runs = filter(None, (results.read(one, case) for one in ours))
+    ratios = [median(own, "cpu_us") / median(runs, "cpu_us") for own in our_runs]
+    if ratios and contender.sender not in (LOGDRIVE, IN_POD, ACCELERATED, NULL_SINK):
+        texts = [f"{ratio:.2f}" if ratio >= 0.01 else f"{ratio:.1g}" for ratio in ratios]
+        cell += f" ({'; '.join(texts)})"
 
     if case != FULL_RATE and median(runs, "calls") < median(runs, "planned"):
         cell += f", only {median(runs, 'calls_per_second'):,.0f}/s"
@@ -106,8 +109,12 @@ def table(rows: list[Contender], headings: list[str], cells: Callable[[Contender
 
 def cost_tables(results: Results) -> str:
     def by_rate(title: str, rows: list[Contender], cases: list[str], cell: Cell) -> str:
-        headings = [title, "Sender", *cases]
-        return table(rows, headings, lambda row: [cell(results, row, case) for case in cases])
+        def cells(row: Contender) -> list[str]:
+            is_skipped = [row.sender.is_only_quiet and CASES[case].takes_turns for case in cases]
+            pairs = zip(cases, is_skipped, strict=True)
+            return ["" if skips else cell(results, row, case) for case, skips in pairs]
+
+        return table(rows, [title, "Sender", *cases], cells)
 
     common = [name for name, case in CASES.items() if not case.is_only_detailed]
     timed = [name for name in CASES if name != SUSTAINED]

@@ -3,9 +3,11 @@
 import contextlib
 import importlib
 import os
+import shutil
 import subprocess
 import sys
 import tempfile
+from collections.abc import Iterator
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -20,6 +22,21 @@ def with_accents(text: bytes) -> bytes:
     for start in range(50, len(corpus) - RECORD_BYTES, 10 * RECORD_BYTES):
         corpus[start : start + len(accent)] = accent
     return bytes(corpus)
+
+
+@contextlib.contextmanager
+def own_name(name: str) -> Iterator[str]:
+    """A client's `name`, whose files in the default directories are removed before and after."""
+
+    def remove_files() -> None:
+        for parent in ("/dev/shm", "/var/tmp"):
+            shutil.rmtree(f"{parent}/logdrive-{os.geteuid()}/{name}", ignore_errors=True)
+
+    remove_files()
+    try:
+        yield name
+    finally:
+        remove_files()
 
 
 class Child:

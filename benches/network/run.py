@@ -13,16 +13,18 @@ import json
 import os
 import statistics
 import subprocess
-import tempfile
 import time
 from pathlib import Path
 
-from rig import Child, Kafka, Rig
+from rig import Child, Kafka, Rig, own_name
 
 # Without a rate limit the caller waits for room, as it does in franz-go. This is the recipe of
 # docs/guarantees.md.
 BLOCK = "spool.full=block&ring.full=block"
 FRANZ = "franz-go"
+NAME = "network-bench"
+# logdrive's default for a busy client, in milliseconds.
+LINGER = 100
 # Follows the prefix in the name of a client with `codec=zstd`.
 ZSTD = " zstd"
 # The count of a run that ends after a time. Its numbers must fit in ten digits.
@@ -41,8 +43,8 @@ class Case:
     records: int = 3_000_000
     # Records per second; 0 is unlimited.
     rate: int = 0
-    # Milliseconds, for both clients. The default is logdrive's for servers.
-    linger: int = 100
+    # Milliseconds, for both clients.
+    linger: int = LINGER
     # `stall`: the link is stalled until the last record is logged.
     # `backlog`: a killed process has left the records in batches of 20.
     # `kills`: the application and a broker are killed once, and the topic is verified.
@@ -52,8 +54,8 @@ class Case:
     rounds: int = 3
     # Rounds that are not measured. A new broker spends more CPU time compiling than serving.
     warm_up: int = 0
-    # 1: franz-go also sends `severity` and `logdrive.id`, as it reads them from the round before its
-    # own. With keys, the same records have them. `ids` is the share of records with a `logdrive.id`.
+    # 1: franz-go also sends `severity`, the origin and `logdrive.id`, as it reads them from the round
+    # before its own. With keys, the same records have a `logdrive.id`.
     header: int = 1
     # 1: logdrive also runs with `codec=zstd`. franz-go keeps LZ4.
     zstd: int = 0
@@ -117,7 +119,8 @@ class Bench:
             command = [*env, rig.peer, "produce", hosts]
             child = rig.start(*command, *load, *[rig.certificate] * self.tls)
         else:
-            options += f"&linger={case.linger}ms"
+            if case.linger != LINGER:
+                options += f"&linger={case.linger}ms"
             if client.endswith(ZSTD):
                 options += "&codec=zstd"
             trust = f"tls.ca_file={rig.certificate}" * self.tls
@@ -143,9 +146,9 @@ class Bench:
         assert self.kafka, "fault=kills needs Kafka"
         third = self.case.seconds // 3
         self.link.ask(self.case.rtt)
-        with tempfile.TemporaryDirectory(dir="/dev/shm") as rings:
+        with own_name(NAME):
             # The partitions of a killed broker are blocked for longer than a call waits by default.
-            options = f"ring.dir={rings}&ring.full_deadline=1m"
+            options = f"name={NAME}&ring.full_deadline=1m"
             killed = self.start(client, options, UNLIMITED, 0, "kill", seconds=third)
             records = int(killed.read().split()[1])
             killed.process.wait()
@@ -162,11 +165,11 @@ class Bench:
     def measure(self, client: str) -> dict[str, float]:
         case = self.case
         self.link.ask(case.rtt)
-        with tempfile.TemporaryDirectory(dir="/dev/shm") as rings:
+        with own_name(NAME):
             if case.fault == "backlog":
-                child = self.after_a_backlog(client, f"ring.dir={rings}")
+                child = self.after_a_backlog(client, f"name={NAME}")
             else:
-                child = self.start(client, f"ring.dir={rings}", case.records)
+                child = self.start(client, f"name={NAME}", case.records)
             cpu = self.kafka.cpu_seconds() if self.kafka else 0
             wire = int(self.link.ask("stall" if case.fault == "stall" else case.rtt))
             child.read()

@@ -69,7 +69,7 @@ class Bench:
         if case == "receiver":
             flags = ["--sync=batch"]
         elif case == "relay-otlp":
-            flags = servers.relay_flags(f"otlp://127.0.0.1:{self.sink}/logs?name=relay")
+            flags = servers.relay_flags(f"otlp://127.0.0.1:{self.sink}/logs?name=relay&codec=lz4")
         elif case == "backlog":
             flags = servers.relay_flags(f"kafka://127.0.0.1:{servers.free_port()}?name=relay")
         else:

@@ -27,8 +27,9 @@ class Send:
     partitions: int = 6
     # None leaves the library's default.
     linger: str | None = "20ms"
-    # Adapters set this option.
-    poll_wake: bool = False
+    poll_wake: bool = True
+    # Whether the pod has a `state.dir`, with which the default linger follows the rate.
+    has_volume: bool = False
 
 
 @dataclasses.dataclass(frozen=True)
@@ -63,9 +64,10 @@ class Export:
 Case = Send | Receive | Otlp | Export
 
 
-def steady(rate: int, budget: Counts, poll_wake: bool) -> Send:
+def steady(rate: int, budget: Counts, poll_wake: bool = True, has_volume: bool = False) -> Send:
     """Sends to Kafka with the default linger, for up to ten seconds."""
-    return Send("kafka", rate, min(10 * rate, 20_000), budget, linger=None, poll_wake=poll_wake)
+    case = Send("kafka", rate, min(10 * rate, 20_000), budget, linger=None)
+    return dataclasses.replace(case, poll_wake=poll_wake, has_volume=has_volume)
 
 
 # A budget lists instructions, system calls, wire bytes and the delay in milliseconds.
@@ -83,12 +85,12 @@ CASES: dict[str, Case] = {
     "keyed64-100": Send("kafka", 100, 1000, Counts(70_000, 10.5, 388, 12), KEYS, 64),
     "keyed1000-100": Send("kafka", 100, 1000, Counts(70_000, 10.5, 392, 12), KEYS, 1000),
     "receivers-default": Send("receivers", 100, 1000, Counts(17_500, 3, 120, 60), linger=None),
-    "kafka-default": steady(100, Counts(17_500, 3.4, 120, 60, wake_ups=0.8), poll_wake=False),
-    "waking-10": steady(
-        10, Counts(80_000, 19, 290, 55, wake_ups=2.2, zeroed_bytes=2000), poll_wake=True
-    ),
-    "waking-100": steady(100, Counts(17_500, 3.2, 120, 55, wake_ups=0.33), poll_wake=True),
-    "waking-10k": steady(10_000, Counts(3100, 0.065, 56, 55, wake_ups=0.0035), poll_wake=True),
+    "pod-10": steady(10, Counts(80_000, 19, 290, 55, wake_ups=2.2, zeroed_bytes=2000)),
+    "pod-100": steady(100, Counts(17_500, 3.2, 120, 55, wake_ups=0.33)),
+    "pod-10k": steady(10_000, Counts(3100, 0.065, 56, 55, wake_ups=0.0035)),
+    "volume-10": steady(10, Counts(1, 1, 1, 1, wake_ups=0), has_volume=True),
+    "volume-100": steady(100, Counts(1, 1, 1, 1, wake_ups=0), has_volume=True),
+    "volume-10k": steady(10_000, Counts(3100, 0.065, 56, 55, wake_ups=0.0035), has_volume=True),
     "polling-10": steady(10, Counts(88_000, 21, 290, 55, wake_ups=4.4), poll_wake=False),
     "polling-10k": steady(10_000, Counts(3100, 0.07, 56, 55, wake_ups=0.009), poll_wake=False),
     "receive-2000": Receive(batch_records=2000, records=60_000, budget=Counts(instructions=1100)),

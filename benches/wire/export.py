@@ -19,7 +19,7 @@ def measure(case: Export, programs: Programs, further_options: str, functions: i
     lines = b"\n".join(line for path in logs for line in path.read_bytes().splitlines())
     with otlp.serving() as collector, tempfile.TemporaryDirectory(dir="/dev/shm") as work:
         # The long linger leaves it to the flushes to end batches.
-        options = f"name=wire&ring.dir={work}/ring&linger=10s&{further_options}".rstrip("&")
+        options = f"name=wire&ring.dir={work}/ring&linger=10s&{otlp.GZIP}&{further_options}".rstrip("&")
         url = f"otlp://127.0.0.1:{collector.server_port}/shop?{options}"
         arguments = [programs.export, url, case.records, case.flush_records, case.load]
         command = [*callgrind.command(Path(work) / "profile"), *map(str, arguments)]

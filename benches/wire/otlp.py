@@ -17,6 +17,9 @@ from counts import Counts
 AGENT = "curl/8.5.0"
 SILENCE_SECONDS_MAX = 60
 
+# The default codec. Setting it keeps gzip on a loopback address, as for a remote server.
+GZIP = "codec=lz4"
+
 
 class Collector(http.server.ThreadingHTTPServer):
     """Accepts every request, and queues its body."""
@@ -76,7 +79,7 @@ def ship(lines: int, binary: str, collector: Collector) -> int:
     with tempfile.TemporaryDirectory() as work:
         file = Path(work) / "access.log"
         file.write_text("".join(map(access_line, range(lines))))
-        url = f"otlp://127.0.0.1:{collector.server_port}/app?name=wire&ring.dir={work}/ring"
+        url = f"otlp://127.0.0.1:{collector.server_port}/app?name=wire&ring.dir={work}/ring&{GZIP}"
         source = ["--tail", str(file), "--parse", "text"]
         command = [binary, "sidecar", "--to", url, "--spool", f"{work}/spool", *source]
         with subprocess.Popen(command, stderr=subprocess.DEVNULL) as sidecar:

@@ -1,6 +1,7 @@
 """Measures the C library in the simulation of rig/simulate.c."""
 
 import json
+import os
 import subprocess
 import tempfile
 from pathlib import Path
@@ -19,11 +20,11 @@ def query(case: Send, work: Path, further_options: str) -> str:
     """The case's own options replace further ones of the same name."""
     options = dict(pair.split("=", 1) for pair in further_options.split("&") if pair)
     options["name"] = "wire"
-    options["ring.dir"] = str(work / "ring")
+    options["state.dir" if case.has_volume else "ring.dir"] = str(work / "ring")
     if case.linger:
         options["linger"] = case.linger
-    if case.poll_wake:
-        options["poll.wake"] = "true"
+    if not case.poll_wake:
+        options["poll.wake"] = "false"
     if case.rate == FULL:
         options["spool.full"] = "block"
         options["ring.full"] = "block"
@@ -38,7 +39,9 @@ def measure(case: Send, programs: Programs, further_options: str, functions: int
         options = query(case, work, further_options)
         arguments = [programs.simulate, programs.corpus, case.scheme, options, *load, *service_ns]
         command = [*callgrind.command(work / "profile"), *map(str, arguments)]
-        output = subprocess.check_output(command, timeout=callgrind.TIMEOUT_SECONDS)
+        # Every machine then has the linger of a pod, whether it is a host or a container.
+        environment = os.environ | {"KUBERNETES_SERVICE_HOST": "unused"}
+        output = subprocess.check_output(command, env=environment, timeout=callgrind.TIMEOUT_SECONDS)
         # The program's own dump covers only the measurement.
         profile = callgrind.read(work / "profile.1", without=programs.simulate)
     profile.print_costliest(functions, case.records)

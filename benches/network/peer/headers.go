@@ -10,15 +10,17 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-const identityName, severityName = "logdrive.id", "severity"
+const identityName = "logdrive.id"
+
+var commonNames = []string{"severity", "service.name", "host.name"}
 
 // A round that has lost records is read until the topics are silent for this long.
 const silenceMax = 10 * time.Second
 
 // addedHeaders are the headers that logdrive has added to the records of one round.
 type addedHeaders struct {
-	// The severity header of every record, if the format has one.
-	severity []kgo.RecordHeader
+	// Those of commonNames, which are the same for every record.
+	common []kgo.RecordHeader
 	// For each key, the logdrive.id of each of its records in order, or nil. No key counts as 0.
 	identities map[int][][]byte
 }
@@ -53,12 +55,14 @@ func readAddedHeaders(connection []kgo.Opt, topics []string, sinceMs, count int)
 
 func (added *addedHeaders) note(record *kgo.Record) {
 	var identity []byte
+	isFirst := added.common == nil
 	for _, header := range record.Headers {
 		if header.Key == identityName {
 			identity = slices.Clone(header.Value)
 		}
-		if header.Key == severityName && added.severity == nil {
-			added.severity = []kgo.RecordHeader{{Key: severityName, Value: slices.Clone(header.Value)}}
+		if isFirst && slices.Contains(commonNames, header.Key) {
+			header.Value = slices.Clone(header.Value)
+			added.common = append(added.common, header)
 		}
 	}
 

@@ -54,7 +54,7 @@ func produce(args []string) {
 	if since := os.Getenv("HEADERS_SINCE_MS"); since != "" {
 		added = readAddedHeaders(connection, topics, integer(since), warmUp+count)
 	}
-	headers = append(added.severity, headers...)
+	headers = append(added.common, headers...)
 	document := documents(os.Getenv("FORMAT"), shapes, hasContext)
 	var lost atomic.Int64
 	acknowledged := func(_ *kgo.Record, err error) {
