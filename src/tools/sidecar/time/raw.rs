@@ -5,10 +5,6 @@ use jiff::civil::DateTime;
 use super::lex::{ends_word, number, skip_spaces, split_digits};
 use super::suffix::{ZoneSuffix, fraction};
 
-const MONTHS: [&[u8; 3]; 12] = [
-    b"jan", b"feb", b"mar", b"apr", b"may", b"jun", b"jul", b"aug", b"sep", b"oct", b"nov", b"dec",
-];
-
 /// The fields of a timestamp, not yet validated.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct RawTimestamp<'a> {
@@ -173,8 +169,22 @@ fn year(text: &[u8]) -> Option<(i16, &[u8])> {
 /// Splits off an English month's name or its first three letters.
 fn month(text: &[u8]) -> Option<(i8, &[u8])> {
     let (name, rest) = text.split_first_chunk::<3>()?;
-    let name = name.map(|letter| letter.to_ascii_lowercase());
-    let month = MONTHS.iter().position(|known| **known == name)? as i8 + 1;
+    let month = match &name.map(|letter| letter.to_ascii_lowercase()) {
+        b"jan" => 1,
+        b"feb" => 2,
+        b"mar" => 3,
+        b"apr" => 4,
+        b"may" => 5,
+        b"jun" => 6,
+        b"jul" => 7,
+        b"aug" => 8,
+        b"sep" => 9,
+        b"oct" => 10,
+        b"nov" => 11,
+        b"dec" => 12,
+        _ => return None,
+    };
+
     let more = rest.iter().take_while(|byte| byte.is_ascii_alphabetic()).count();
     let is_month = |name| str::from_utf8(name).is_ok_and(|it| it.parse::<chrono::Month>().is_ok());
     (more == 0 || is_month(&text[..3 + more])).then_some((month, &rest[more..]))

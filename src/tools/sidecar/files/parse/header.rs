@@ -137,7 +137,18 @@ fn after_value(text: &[u8]) -> &[u8] {
 }
 
 pub(super) fn is_weekday(word: &[u8]) -> bool {
-    str::from_utf8(word).is_ok_and(|word| word.parse::<chrono::Weekday>().is_ok())
+    let Some(start) = word.first_chunk() else { return false };
+    let name: &[u8] = match &start.map(|letter: u8| letter.to_ascii_lowercase()) {
+        b"mon" => b"monday",
+        b"tue" => b"tuesday",
+        b"wed" => b"wednesday",
+        b"thu" => b"thursday",
+        b"fri" => b"friday",
+        b"sat" => b"saturday",
+        b"sun" => b"sunday",
+        _ => return false,
+    };
+    word.len() == start.len() || word.eq_ignore_ascii_case(name)
 }
 
 pub(super) fn is_address(text: &[u8]) -> bool {

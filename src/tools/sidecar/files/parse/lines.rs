@@ -24,6 +24,26 @@ pub(crate) struct Splitter<'a> {
     pub(crate) pause: Option<usize>,
 }
 
+/// Finds the ends of lines in the suffixes of one text. It remembers the last one, because the line
+/// that ends a record begins the next.
+#[derive(Default)]
+struct LineEnds {
+    suffix_bytes: usize,
+    end: Option<usize>,
+}
+
+impl LineEnds {
+    /// Returns the offset after the first line feed in `suffix`.
+    #[inline(always)]
+    fn first(&mut self, suffix: &[u8]) -> Option<usize> {
+        if suffix.len() != self.suffix_bytes {
+            self.suffix_bytes = suffix.len();
+            self.end = memchr(b'\n', suffix).map(|at| at + 1);
+        }
+        self.end
+    }
+}
+
 impl Splitter<'_> {
     /// Splits a `span` of `text` into records, and long records into parts. Calls `emit` for each
     /// until it returns false, and returns the number of bytes consumed.
@@ -43,10 +63,11 @@ impl Splitter<'_> {
         continuation: &mut Option<Continuation>,
         mut emit: impl FnMut(&[u8], &[u8], u32) -> bool,
     ) -> usize {
+        let mut lines = LineEnds::default();
         let mut at = span.start;
         while at < span.end {
             let rest = &text[at..span.end];
-            let line_end = memchr(b'\n', rest).map(|at| at + 1);
+            let line_end = lines.first(rest);
             if line_end.is_none() && !flush && rest.len() <= self.bytes_max {
                 break;
             }
@@ -57,7 +78,7 @@ impl Splitter<'_> {
                 Some(end) if current == Continuation::Nothing => (end, true),
                 Some(end) => {
                     let burst = self.pause.map(|pause| Burst::new(pause.saturating_sub(at)));
-                    self.first_record(rest, end, current, burst, flush)
+                    self.first_record(rest, end, current, burst, flush, &mut lines)
                 }
                 None => (rest.len(), flush),
             };
@@ -135,13 +156,14 @@ impl Splitter<'_> {
         continuation: Continuation,
         mut burst: Option<Burst>,
         flush: bool,
+        lines: &mut LineEnds,
     ) -> (usize, bool) {
         let mut trace = Trace::default();
         // Past the limit, the caller splits the record or trims its blank lines.
         while end <= self.bytes_max + b"\r\n".len() {
             let rest = &text[end..];
-            let length = match memchr(b'\n', rest) {
-                Some(at) => at + 1,
+            let length = match lines.first(rest) {
+                Some(length) => length,
                 None if (flush && !rest.is_empty()) || rest.len() > self.bytes_max => rest.len(),
                 None => return (end, flush),
             };

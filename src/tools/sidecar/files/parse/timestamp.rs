@@ -4,7 +4,7 @@ use crate::tools::sidecar::files::parse::access::AccessLog;
 use crate::tools::sidecar::files::parse::header::Tokens;
 use crate::tools::sidecar::files::parse::json::{Member, Members, Value};
 use crate::tools::sidecar::files::parse::strftime::Strftime;
-use crate::tools::sidecar::files::parse::{header, json, severity};
+use crate::tools::sidecar::files::parse::{header, json, multiline, severity};
 use crate::tools::sidecar::time::{ParsedTime, RawTimestamp, SECOND, SKEW_MAX, Zone};
 
 /// How many bytes into a line the timestamp may start. With a configured strftime format, the whole
@@ -256,10 +256,19 @@ impl Timestamps {
     // Out of line, because `of_text` is always inlined.
     #[inline(never)]
     fn in_header(&self, line: &[u8], now: u64) -> Option<ParsedTime> {
-        let written = parse(line).or_else(|| match AccessLog::of(line) {
+        if let Some(written) = parse(line) {
+            return self.zone.read(&written, now);
+        }
+
+        // Every format has a time of day, and looking for that is much faster than the search.
+        if !multiline::has_time_of_day(line, line.len()) {
+            return None;
+        }
+
+        let written = match AccessLog::of(line) {
             Some(log) => self.search(&line[..log.user.start]).or(Some(log.time)),
             None => self.search(line),
-        });
+        };
         self.zone.read(&written?, now)
     }
 
