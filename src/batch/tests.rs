@@ -255,8 +255,9 @@ fn push_plain_writes_the_same_bytes_as_push_with() {
             let delta = [0, 1, -1, 63, 64, 8_191, 8_192, -8_193, i64::MAX][index % 9];
             let value = vec![b'v'; if index % 500 < 5 { 8_189 + index % 500 } else { index % 150 }];
             let timestamp_ms = 1_700_000_000_000_i64.wrapping_add(delta);
-            plain.push_plain(timestamp_ms, &value, &common);
-            let (key, value, headers) = (None, Some(value.as_slice()), std::iter::empty());
+            let key = (index % 2 == 0).then(|| &[b'k'; 70][..index % 71]);
+            plain.push_plain(timestamp_ms, key, &value, &common);
+            let (value, headers) = (Some(value.as_slice()), std::iter::empty());
             other.push_with(&Record { timestamp_ms, key, value, headers }, Some(&common));
         }
         let seal = |mut builder: Builder| {

@@ -12,7 +12,7 @@ use crate::record::value::{FIELD_HEAD_BYTES, Fields, VALUE_BYTES_MAX};
 /// take a few times as much memory as the keys.
 const SIGNATURE_BYTES_MAX: usize = 256 << 10;
 /// The multiplier that mixes the bits of a hash: 2^64 divided by the golden ratio.
-const HASH_FACTOR: u64 = 0x9e37_79b9_7f4a_7c15;
+pub(super) const HASH_FACTOR: u64 = 0x9e37_79b9_7f4a_7c15;
 /// The number of a name's bytes that share a word with the header of its field.
 const FIRST_BYTES: usize = size_of::<u128>() - FIELD_HEAD_BYTES;
 /// For each length of a name, the bits of a field's first word that do not depend on its value.

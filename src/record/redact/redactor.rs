@@ -56,23 +56,23 @@ impl Redactor {
     /// Redacts the attributes and message of `record`. `context` must hold all of its inherited
     /// attributes, even those that another attribute with the same name overrides, because their
     /// values may still appear in the message.
-    // Not inlined, so that reading a record without `redact` does not pay for it.
-    #[inline(never)]
+    #[inline(always)]
     pub(crate) fn apply<'a>(
         &'a mut self,
         record: RecordView<'a>,
         context: Fields<'_>,
     ) -> RecordView<'a> {
         // Most records have no secret, and need no copy.
-        let names = &self.names;
+        let names = &mut self.names;
         let may_change = names.may_change_fields(context)
             || names.may_change_fields(record.fields())
             || record.format.is_some_and(|format| names.may_change_format(format))
             || names.may_change_message(record.body);
-        if !may_change {
-            return record;
-        }
+        if may_change { self.rebuild(record, context) } else { record }
+    }
 
+    #[cold]
+    fn rebuild<'a>(&'a mut self, record: RecordView<'a>, context: Fields<'_>) -> RecordView<'a> {
         let masked =
             record.format.and_then(|format| self.names.mask_arguments(format, record.body));
         self.fill(record.fields(), context, masked.as_deref().unwrap_or(record.body));

@@ -34,6 +34,25 @@ fn a_name_matches_the_end_of_a_field_or_of_its_parent() {
     }
 }
 
+#[test]
+fn remembering_names_changes_no_answer() {
+    const ENDINGS: [&str; 6] = ["id", "token", "page_token", "password", "pin", "pin.count"];
+    const VALUES: [&[u8]; 2] = [b"4096", b"a1B2c3D4e5F6g7H8"];
+
+    let fresh = Names::with_detectors("pin", Detectors::SECRETS, &OwnCredentials::default());
+    let mut used = fresh.clone();
+    let rng = &mut fastrand::Rng::with_seed(1);
+    for _ in 0..20_000 {
+        // There are more names than slots, so telling names meet harmless ones there.
+        let name = format!("{}_{}", rng.u8(..), rng.choice(ENDINGS).unwrap());
+        let mut fields = FieldsBuf::default();
+        fields.push(&name, Value::String(rng.choice(VALUES).unwrap()));
+
+        let expected = fresh.clone().may_change_fields(fields.fields());
+        assert_eq!(used.may_change_fields(fields.fields()), expected, "{name}");
+    }
+}
+
 proptest! {
     // Few letters make matches likely, and many names make them share the prefilter's buckets.
     #[test]

@@ -102,6 +102,13 @@ impl Headers {
                 && !nanos.is_multiple_of(NANOS_PER_MILLI))
     }
 
+    /// Returns the headers of a message without attributes or an event time, by severity. Returns
+    /// `None` if each record has different ones.
+    #[inline(always)]
+    pub(super) fn of_bare_messages(&self) -> Option<&[CommonHeaders; Severity::ALL.len()]> {
+        (!self.has_nanos).then_some(&self.plain)
+    }
+
     /// Returns whether the attributes `fields` are empty or equal to those of the previous record
     /// that had any. Their encoded headers can then come from a cache, which is the fastest way to
     /// write them. Otherwise this remembers `fields` for the next call.
@@ -147,14 +154,7 @@ impl Headers {
             _ => return self.push_unique(builder, record, fields, nanos, is_repeated),
         };
 
-        let timestamp_ms = millis(nanos);
-        let key = record.key;
-        if key.is_none() {
-            return builder.push_plain(timestamp_ms, record.body, all);
-        }
-        let value = Some(record.body);
-        let headers = std::iter::empty();
-        builder.push_with(&Record { timestamp_ms, key, value, headers }, Some(all));
+        builder.push_plain(millis(nanos), record.key, record.body, all);
     }
 
     fn repeated(&mut self, fields: Fields<'_>, severity: Option<Severity>) -> &CommonHeaders {

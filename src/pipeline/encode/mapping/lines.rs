@@ -83,7 +83,12 @@ impl Lines {
 
         let timestamp_ms = millis(nanos);
         if !resource::has_reserved(fields) {
-            return builder.push_plain(timestamp_ms, line, &self.headers[record.severity as usize]);
+            return builder.push_plain(
+                timestamp_ms,
+                None,
+                line,
+                &self.headers[record.severity as usize],
+            );
         }
         // A loss report is a header in every format.
         let headers = headers(record.severity).chain(strings.filter(|it| is_reserved(it.0)));
@@ -134,7 +139,7 @@ impl AdapterLines {
         self.line.clear();
         self.line.extend_from_slice(given.text);
         self.line.extend_from_slice(given.end);
-        builder.push_plain(millis(nanos), &self.line, &self.headers[severity as usize]);
+        builder.push_plain(millis(nanos), None, &self.line, &self.headers[severity as usize]);
     }
 }
 
