@@ -189,8 +189,9 @@ fn timed_orphaned_spools_are_evicted_before_live_records() {
     let options = "name=lifetimes&codec=none&ring.full=block&spool.bytes_max=16MiB\
         &ring.full_deadline=1m&adoption.slots_max=4&warnings=false";
     let (env, address) = (TestEnv::new(), reserved_address());
-    let run = |topic: &str, records: u64| {
-        let client = host::client(&env.url_of_topic(topic, &[address], options));
+    // All runs have one topic, because a topic with a small backlog is spared whatever its age.
+    let run = |records: u64| {
+        let client = host::client(&env.url(&[address], options));
         wait::until("the earlier runs are known", || client.stats().sender.adoption_done);
         (0..records).for_each(|_| client.log(Severity::Info, "x".repeat(1_000)).unwrap());
         wait::until("the rings are empty", || client.stats().bytes_in >= records * 1_000);
@@ -198,14 +199,14 @@ fn timed_orphaned_spools_are_evicted_before_live_records() {
         client.stats()
     };
     for _ in 0..16 {
-        run("old", 3_000);
+        run(3_000);
     }
     let used = crate::support::test_env::bytes_below(&env.ring_dir().join("lifetimes"));
     let arena_bytes = arena_bytes(&env.remaining_files());
     // The quota, two segments beyond it, and what the last runs had no time to evict.
     let measured = format!("{used} bytes, {arena_bytes} in arenas");
     timing::assert_limit(used - arena_bytes <= (16 + 8 + 12) * MIB, &measured);
-    let stats = run("live", 9_000);
+    let stats = run(9_000);
     assert_eq!(stats.sender.dropped, [], "{stats:?}");
     assert!(stats.sender.adopted_dropped > 0, "{stats:?}");
 }

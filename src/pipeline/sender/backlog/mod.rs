@@ -494,6 +494,11 @@ impl Backlog {
         self.order_hold.is_adoption_done()
     }
 
+    /// Like [`Backlog::is_adoption_done`], apart from the orphans that are left to successors.
+    pub(super) fn has_predecessors(&self) -> bool {
+        self.order_hold.has_predecessors()
+    }
+
     /// Returns whether the queues of all those orphans are known.
     pub(super) fn is_complete(&self) -> bool {
         self.is_adoption_done() && self.is_indexed()

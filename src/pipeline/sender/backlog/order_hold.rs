@@ -67,6 +67,10 @@ impl OrderHold {
         self.phase == Phase::Done
     }
 
+    pub(super) fn has_predecessors(&self) -> bool {
+        self.phase >= Phase::HasPredecessors
+    }
+
     /// Call it before the adopted spools are taken, so that they include all those of `phase`.
     pub(super) fn on_phase(&mut self, phase: Phase) {
         self.phase = phase;

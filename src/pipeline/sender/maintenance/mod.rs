@@ -30,6 +30,8 @@ use quota::Compactor;
 
 /// The pause between attempts to repair a failing disk.
 const REPAIR_PAUSE: Duration = Duration::from_millis(250);
+/// How long eviction waits for the orphans that existed at startup. The rings fill meanwhile.
+const ORPHANS_WAIT_MAX: Duration = Duration::from_secs(1);
 
 pub(super) struct Maintenance {
     mailbox: Arc<Mailbox>,
@@ -41,6 +43,8 @@ pub(super) struct Maintenance {
     marker_writer: Option<MarkerWriter>,
     /// When to next check whether a failing spool disk works again.
     repair_at: Moment,
+    /// When eviction no longer waits for orphans, once it has begun to.
+    orphans_due: Option<Moment>,
 }
 
 impl Maintenance {
@@ -58,6 +62,7 @@ impl Maintenance {
             journal_writer: (!is_relay).then(JournalWriter::default),
             marker_writer: if is_relay { None } else { MarkerWriter::new(settings) },
             repair_at: Moment(0),
+            orphans_due: None,
         }
     }
 
@@ -77,13 +82,22 @@ impl Maintenance {
 
         // The oldest records may be in an orphan that is not open yet.
         self.mailbox.adoption.request_all_orphans();
-        if !deferral::compress_any(cx) {
+        if !deferral::compress_any(cx) && !self.awaits_orphans(cx, &eviction) {
             router.requeue_unsent(cx);
             quota::apply(&mut cx.backlog, &eviction);
         }
 
         // What the batcher has seen meanwhile is outdated. It asks again if it still has no room.
         self.mailbox.take_occasion();
+    }
+
+    /// Returns whether `eviction` could take this process's records only because older ones are not
+    /// adopted yet.
+    fn awaits_orphans(&mut self, cx: &SenderContext, eviction: &Eviction) -> bool {
+        let takes_own = matches!(eviction, Eviction::MakeRoom { .. });
+        takes_own
+            && !cx.backlog.has_predecessors()
+            && cx.now < *self.orphans_due.get_or_insert(cx.now.after(ORPHANS_WAIT_MAX))
     }
 
     /// Saves the loss journal, and removes, parks and compacts spools, as far as that is due.

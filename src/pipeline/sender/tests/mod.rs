@@ -30,6 +30,7 @@ use crate::storage::spool;
 mod balancer;
 mod capacity;
 mod errors;
+mod eviction;
 mod flushes;
 mod harness;
 mod keyed;

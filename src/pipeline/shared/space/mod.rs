@@ -41,7 +41,8 @@
 //!
 //! The largest queues are those at least half as large as the largest. They keep their batches in
 //! flight, and their errors up to a limit ([`ERRORS_DIVISOR`]). From adopted queues, a process
-//! evicts at most as much as it has written.
+//! evicts at most as much as it has written. It waits briefly for the orphans that existed at
+//! startup before it evicts records of its own.
 //!
 //! DEBUG and TRACE of the stuck topics are refused once only the reserve and the headroom are free,
 //! if the spool holds an error or an orphan. A client with `ring.full=block` or several
