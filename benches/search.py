@@ -36,6 +36,8 @@ BINARY = os.environ.get("BIN", str(TARGET / os.environ.get("PROFILE", "release")
 LINE_BYTES = 270
 LINES_PER_TRACE = 8
 ERROR_SHARE = 0.005
+# Their syntax and matches are the same for both contenders, although only one of them sees JSON.
+PATTERNS = ["status: 4[0-9]+ len", "(?i)timed out|connection refused", r"\d+\.\d+\.\d+\.\d+:50010"]
 PATIENCE = 900.0
 
 
@@ -149,7 +151,7 @@ def cpu(work: Path, megabytes: int, runs: int) -> None:
     store(path, directories, work)
     print(f"{path.stat().st_size} bytes of lines, {Path(f'{path}.zst').stat().st_size} with zstd -3")
     cat = shlex.join([BINARY, "cat", *map(str, directories)])
-    search = shlex.join(["zstd", "-dc", f"{path}.zst"]) + " | rg -F"
+    search = shlex.join(["zstd", "-dc", f"{path}.zst"]) + " | rg"
     service = next(iter(loghub()))
     errors = shlex.quote(f'"level":"error","service":"{service}"')
     for form in ["as received", "compressed"]:
@@ -157,8 +159,11 @@ def cpu(work: Path, megabytes: int, runs: int) -> None:
             for directory in directories:
                 compress(directory, work)
         print(f"{form}: {sum(file.stat().st_size for one in directories for file in segments(one))} bytes")
-        compare("one trace ID", f"{cat} --where trace_id={trace}", f"{search} {trace}", runs)
-        compare("errors of one service", f"{cat} --level error --where service={service}", f"{search} {errors}", runs)
+        compare("one trace ID", f"{cat} --where trace_id={trace}", f"{search} -F {trace}", runs)
+        ours = f"{cat} --level error --where service={service}"
+        compare("errors of one service", ours, f"{search} -F {errors}", runs)
+        for pattern in map(shlex.quote, PATTERNS):
+            compare(pattern, f"{cat} --search {pattern}", f"{search} {pattern}", runs)
 
 
 def disk(work: Path, rate: int, seconds: int) -> str:

@@ -17,6 +17,16 @@ pub(crate) enum Piece {
     Torn(u64),
 }
 
+/// What the header of a batch or block says. A batch's checksum is not verified for it.
+pub(crate) struct Outline {
+    /// The position at which the next piece starts.
+    pub end: u64,
+    /// The Kafka offset after the last record.
+    pub next_offset: u64,
+    /// The highest timestamp of any record, in Unix milliseconds.
+    pub latest_ms: i64,
+}
+
 impl Piece {
     /// Returns the position at which the next piece starts.
     pub(crate) fn end(&self) -> u64 {

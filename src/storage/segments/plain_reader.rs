@@ -8,11 +8,13 @@
 use std::fs::File;
 use std::io;
 use std::io::{BufReader, Read, Seek, SeekFrom};
+use std::os::unix::fs::FileExt;
 
 use crate::batch;
 use crate::batch::format::LENGTH_OVERHEAD_BYTES;
 use crate::batch::{HEADER_BYTES, Header};
 use crate::storage::segments::found::{BATCH_BYTES_MAX, Found, StoredBatch};
+use crate::storage::segments::piece::Outline;
 
 /// The maximum number of bytes to checksum while searching for the next valid batch after damage.
 /// Bytes that only look like a batch header are rare in real data, but a crafted file could have
@@ -65,6 +67,19 @@ impl PlainReader {
         }
         self.next_offset = 0;
         self.go(position)
+    }
+
+    pub(super) fn outline_at(&self, position: u64) -> io::Result<Option<Outline>> {
+        let mut head = [0; HEADER_BYTES];
+        let count = self.file.get_ref().read_at(&mut head, position)?;
+        let Ok(header) = Header::decode(&head[..count]) else { return Ok(None) };
+
+        let bytes = plausible_bytes(&head, self.file_bytes.saturating_sub(position));
+        Ok(bytes.map(|bytes| Outline {
+            end: position + bytes,
+            next_offset: end_offset(&header).cast_unsigned(),
+            latest_ms: header.max_timestamp,
+        }))
     }
 
     pub(super) fn next_found(&mut self) -> io::Result<Option<Found<'_>>> {

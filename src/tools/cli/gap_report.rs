@@ -18,7 +18,7 @@ use crate::tools::cli::filter::Filter;
 use crate::tools::cli::stored::Stored;
 use crate::tools::inspect::gaps::Gap;
 use crate::tools::inspect::survey::WalkedRecord;
-use crate::tools::inspect::timeline::{Selector, Timeline};
+use crate::tools::inspect::timeline::{Places, Selector, Timeline};
 use crate::tools::stdio;
 
 /// How many clients are listed.
@@ -209,8 +209,8 @@ fn owner(gap: &Gap) -> String {
 }
 
 impl Selector for Nothing {
-    fn may_select(&self, _records: &[u8]) -> bool {
-        false
+    fn places(&self, _records: &[u8]) -> Places {
+        Places::NONE
     }
 
     fn selects(&mut self, _record: &WalkedRecord<'_>) -> bool {

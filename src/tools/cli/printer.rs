@@ -104,6 +104,11 @@ impl<W: Write> Printer<W> {
         held.filter(|record| record.time_ms <= time_ms).count()
     }
 
+    /// Returns the time of the first record that is held back.
+    pub(crate) fn first_held_ms(&self) -> Option<i64> {
+        Some(self.tail.as_ref()?.records.front()?.time_ms)
+    }
+
     pub(crate) fn print(
         &mut self,
         record: &CataloguedRecord<'_>,

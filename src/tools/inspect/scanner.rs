@@ -141,6 +141,26 @@ impl Scanner {
         has_skipped
     }
 
+    /// Skips the batches at the start of each file that have no record from `time_ms` on, by their
+    /// headers. Call it before reading.
+    ///
+    /// # Errors
+    ///
+    /// When a file cannot be read.
+    pub(crate) fn skip_leading(&mut self, time_ms: i64) -> Result<(), SourceError> {
+        for file in self.files.iter_mut().filter(|file| !file.is_finished) {
+            file.listed.walk_outlines(|outline| {
+                let is_older = outline.latest_ms < time_ms;
+                if is_older {
+                    file.position = outline.end;
+                    file.next_offset = Some(outline.next_offset);
+                }
+                is_older
+            })?;
+        }
+        Ok(())
+    }
+
     /// Undoes [`Scanner::skip_older`]. Call it before [`Scanner::rescan`].
     pub(crate) fn restore_skipped(&mut self) {
         for file in &mut self.files {

@@ -14,7 +14,7 @@ use std::time::SystemTime;
 use crate::storage::inspect::source;
 use crate::storage::inspect::source::{SourceError, SourceFile};
 use crate::storage::segments::layout::TopicPartition;
-use crate::storage::segments::{Found, SegmentReader, layout};
+use crate::storage::segments::{Found, Outline, SegmentReader, layout};
 
 /// A segment file with the length and modification time that it had when its directory was listed.
 #[derive(Debug)]
@@ -95,6 +95,27 @@ impl ListedFile {
 
         let reader = layout::unless_deleted(open()).map_err(source::error_at(&self.source.path))?;
         Ok(reader.flatten())
+    }
+
+    /// Calls `visit` with the outline of each piece, until it returns false or damage is reached.
+    pub(crate) fn walk_outlines(
+        &self,
+        mut visit: impl FnMut(&Outline) -> bool,
+    ) -> Result<(), SourceError> {
+        let Some(mut reader) = self.open()? else { return Ok(()) };
+        let mut outline_at =
+            |at| reader.outline_at(at).map_err(source::error_at(&self.source.path));
+
+        let mut next = outline_at(0)?;
+        while let Some(outline) = next {
+            next = outline_at(outline.end)?;
+            // A damaged length leads to no further header.
+            let is_confirmed = next.is_some() || outline.end >= self.bytes;
+            if !is_confirmed || !visit(&outline) {
+                break;
+            }
+        }
+        Ok(())
     }
 
     /// Calls `visit` with each batch or damaged range from `position` on. Returns false if the file

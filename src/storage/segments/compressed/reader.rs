@@ -14,7 +14,7 @@ use crate::storage::segments::compressed::block::{
     BLOCK_HEADER_BYTES, Block, BlockHeader, Original,
 };
 use crate::storage::segments::found::{Found, StoredBatch};
-use crate::storage::segments::piece::Piece;
+use crate::storage::segments::piece::{Outline, Piece};
 
 /// How many bytes are read at a time while searching for the next block after damage.
 const SEARCH_PIECE_BYTES: usize = 256 << 10;
@@ -107,7 +107,7 @@ impl CompressedReader {
             return Ok(None);
         }
 
-        let damage_end = match self.locate()? {
+        let damage_end = match self.locate(position)? {
             Place::Block(location) => {
                 if !self.has_decompressed(position) {
                     self.decompress(&location)?;
@@ -134,7 +134,7 @@ impl CompressedReader {
             return Ok(None);
         }
 
-        let piece = match self.locate()? {
+        let piece = match self.locate(self.position)? {
             Place::Block(location) => {
                 let block = self.read_block(&location)?;
                 let mut positions = self.position..block.header.positions.end;
@@ -150,12 +150,19 @@ impl CompressedReader {
         Ok(Some(piece))
     }
 
-    /// Finds the block that covers the current position.
-    fn locate(&mut self) -> io::Result<Place> {
+    pub(crate) fn outline_at(&mut self, position: u64) -> io::Result<Option<Outline>> {
+        let Place::Block(Location { header, .. }) = self.locate(position)? else { return Ok(None) };
+        let BlockHeader { positions, next_offset, latest_ms, .. } = header;
+        let outline = Outline { end: positions.end, next_offset, latest_ms };
+        Ok((outline.end <= self.end).then_some(outline))
+    }
+
+    /// Finds the block that covers `position`.
+    fn locate(&mut self, position: u64) -> io::Result<Place> {
         loop {
             let last = self.blocks.last();
             let covered = last.map_or(0, |last| last.header.positions.end);
-            if covered > self.position {
+            if covered > position {
                 break;
             }
 
@@ -168,9 +175,9 @@ impl CompressedReader {
             }
         }
 
-        let index = self.blocks.partition_point(|it| it.header.positions.end <= self.position);
+        let index = self.blocks.partition_point(|it| it.header.positions.end <= position);
         let block = &self.blocks[index];
-        if block.header.positions.start > self.position {
+        if block.header.positions.start > position {
             return Ok(Place::Gap(block.header.positions.start));
         }
         Ok(Place::Block(block.clone()))

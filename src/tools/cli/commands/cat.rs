@@ -8,13 +8,13 @@ use std::io::{BufWriter, IsTerminal, Write};
 use std::ops::RangeInclusive;
 use std::os::fd::AsFd as _;
 use std::path::PathBuf;
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::Duration;
 
 use clap::ValueEnum;
 
 use crate::batch::origin::Origin;
 use crate::config::Settings;
-use crate::primitives::clock::Clock;
+use crate::primitives::clock::{Clock, unix_ms};
 use crate::storage::inspect::source;
 use crate::tools::cli::empty_answer::EmptyAnswer;
 use crate::tools::cli::filter::Filter;
@@ -28,13 +28,17 @@ use crate::tools::consumer::Consumer;
 use crate::tools::consumer::receivers::Receivers;
 use crate::tools::inspect::catalogue::Catalogue;
 use crate::tools::inspect::records::CataloguedRecord;
-use crate::tools::inspect::timeline::{Selector, Timeline};
+use crate::tools::inspect::snapshot::ListedFile;
+use crate::tools::inspect::timeline::{Selector, Timeline, tail};
 use crate::tools::inspect::{records, snapshot};
 use crate::tools::stdio;
 
 const NANOS_PER_MILLI: u64 = 1_000_000;
 const MINUTE_MS: i64 = 60_000;
-/// How far back `--lines` looks in turn, before it reads everything.
+/// How many of the newest records `--lines` reads from directories in turn, beyond those that it
+/// prints, before it reads everything. The first is a margin for batches that overtook each other.
+const RECENT_RECORDS: [u64; 4] = [1 << 13, 1 << 16, 1 << 19, 1 << 22];
+/// How far back it looks in turn with a URL.
 const RECENT_MS: [i64; 4] =
     [MINUTE_MS, 30 * MINUTE_MS, 12 * 60 * MINUTE_MS, 7 * 24 * 60 * MINUTE_MS];
 /// How far ahead of the latest write a record may be before `--lines` doubts its position.
@@ -281,8 +285,8 @@ fn print_by_time(
     }
 }
 
-/// Finds the last `count` records within `times`. It reads older files only if the recent ones
-/// have too few. Returns a timeline that continues after them.
+/// Finds the last `count` records within `times`. It reads older records only if the recent ones
+/// are too few. Returns a timeline that continues after them.
 fn print_last(
     arguments: &Arguments,
     stored: &Stored<'_>,
@@ -291,38 +295,78 @@ fn print_last(
     count: usize,
     printer: &mut Printer<impl Write>,
 ) -> Result<Timeline, Box<dyn Error>> {
-    let starts = RECENT_MS.map(|span| now_ms.min(*times.end()).saturating_sub(span));
-    for start in starts.into_iter().filter(|start| start > times.start()) {
-        printer.hold_last(count);
-        let mut timeline = print_stored(arguments, stored, &(start..=*times.end()), printer)?;
-        // A record from the future belongs before those that its process logged next, and they may
-        // be older than `start`.
-        let latest_ms = last_write_ms(arguments, stored, now_ms)?.saturating_add(AHEAD_MS_MAX);
-        if printer.held_until(latest_ms) == count {
-            // Older records may still arrive.
-            timeline.restrict_to(times.clone());
-            return Ok(timeline);
+    let recent = match stored {
+        Stored::Directories(dirs) => hold_tail_of_files(arguments, dirs, times, count, printer)?,
+        Stored::Topics(_) | Stored::Receivers(_) => {
+            hold_tail_of_servers(arguments, stored, times, now_ms, count, printer)?
         }
+    };
+    if let Some(timeline) = recent {
+        return Ok(timeline);
     }
 
     printer.hold_last(count);
     print_stored(arguments, stored, times, printer)
 }
 
-/// Returns when a record was last stored, in Unix milliseconds. A server does not tell that.
-fn last_write_ms(
+/// Has `printer` hold the last `count` records. Returns `None` if the newest ones lack some.
+fn hold_tail_of_files(
+    arguments: &Arguments,
+    dirs: &[PathBuf],
+    times: &RangeInclusive<i64>,
+    count: usize,
+    printer: &mut Printer<impl Write>,
+) -> Result<Option<Timeline>, Box<dyn Error>> {
+    let topic = arguments.topic.as_deref();
+    for more in RECENT_RECORDS {
+        let files = snapshot::take(dirs, topic)?;
+        let until_ms = latest_plausible_ms(&files).min(*times.end());
+        let start = tail::start_ms(&files, more.saturating_add(count as u64), until_ms)?;
+        let Some(start) = start.filter(|start| start > times.start()) else { break };
+
+        let mut timeline = Timeline::of_tail(dirs, topic, start, selector(arguments)?)?;
+        timeline.restrict_to(times.clone());
+        printer.hold_last(count);
+        print_all(&mut timeline, times, printer)?;
+
+        // A record from the future belongs before those that its process logged next, and they may
+        // be older than `start`. Records that were skipped may also follow an older one.
+        let latest_ms = latest_plausible_ms(&snapshot::take(dirs, topic)?);
+        let follows_skipped = printer.first_held_ms().is_none_or(|first| first >= start);
+        if printer.held_until(latest_ms) == count && follows_skipped {
+            return Ok(Some(timeline));
+        }
+    }
+    Ok(None)
+}
+
+/// Returns the time after which a record in `files` is from the future, in Unix milliseconds.
+fn latest_plausible_ms(files: &[ListedFile]) -> i64 {
+    let latest = files.iter().filter(|file| file.bytes > 0).filter_map(|file| file.modified).max();
+    latest.map_or(0, unix_ms).saturating_add(AHEAD_MS_MAX)
+}
+
+/// Like [`hold_tail_of_files`]. A server finds records by time, and does not tell its last write.
+fn hold_tail_of_servers(
     arguments: &Arguments,
     stored: &Stored<'_>,
+    times: &RangeInclusive<i64>,
     now_ms: i64,
-) -> Result<i64, Box<dyn Error>> {
-    if let Stored::Topics(_) | Stored::Receivers(_) = stored {
-        return Ok(now_ms);
-    }
+    count: usize,
+    printer: &mut Printer<impl Write>,
+) -> Result<Option<Timeline>, Box<dyn Error>> {
+    let starts = RECENT_MS.map(|span| now_ms.min(*times.end()).saturating_sub(span));
+    for start in starts.into_iter().filter(|start| start > times.start()) {
+        printer.hold_last(count);
+        let mut timeline = print_stored(arguments, stored, &(start..=*times.end()), printer)?;
 
-    let files = snapshot::take(stored.dirs(), arguments.topic.as_deref())?;
-    let latest = files.iter().filter(|file| file.bytes > 0).filter_map(|file| file.modified).max();
-    let latest = latest.and_then(|at| at.duration_since(UNIX_EPOCH).ok()).unwrap_or_default();
-    Ok(latest.as_millis().try_into().unwrap_or(i64::MAX))
+        if printer.held_until(now_ms.saturating_add(AHEAD_MS_MAX)) == count {
+            // Older records may still arrive.
+            timeline.restrict_to(times.clone());
+            return Ok(Some(timeline));
+        }
+    }
+    Ok(None)
 }
 
 /// Prints the stored records within `times`, and returns a timeline that continues after them.
@@ -332,14 +376,25 @@ fn print_stored(
     times: &RangeInclusive<i64>,
     printer: &mut Printer<impl Write>,
 ) -> Result<Timeline, Box<dyn Error>> {
-    let selector = arguments.filter.matcher()?.map(|it| Box::new(it) as Box<dyn Selector>);
-    let mut timeline = open_timeline(arguments, stored, times, selector)?;
+    let mut timeline = open_timeline(arguments, stored, times, selector(arguments)?)?;
+    print_all(&mut timeline, times, printer)?;
+    Ok(timeline)
+}
 
+fn selector(arguments: &Arguments) -> Result<Option<Box<dyn Selector>>, String> {
+    Ok(arguments.filter.matcher()?.map(|it| Box::new(it) as Box<dyn Selector>))
+}
+
+fn print_all(
+    timeline: &mut Timeline,
+    times: &RangeInclusive<i64>,
+    printer: &mut Printer<impl Write>,
+) -> Result<(), Box<dyn Error>> {
     let mut progress = Progress::start(is_stdout_a_file());
-    while print_next(&mut timeline, times, printer)? {
+    while print_next(timeline, times, printer)? {
         progress.show(|| timeline.progress());
     }
-    Ok(timeline)
+    Ok(())
 }
 
 fn open_timeline(

@@ -6,6 +6,7 @@ mod attribute;
 mod grep_syntax;
 mod needle;
 mod python_literal;
+mod required;
 mod search;
 pub(crate) mod when;
 
@@ -28,7 +29,7 @@ use crate::tools::cli::filter::when::When;
 use crate::tools::cli::record_json::SEVERITY_NAME;
 use crate::tools::cli::record_origin::RecordOrigin;
 use crate::tools::inspect::survey::WalkedRecord;
-use crate::tools::inspect::timeline::Selector;
+use crate::tools::inspect::timeline::{Places, Selector};
 
 #[derive(clap::Args)]
 #[command(group(clap::ArgGroup::new("expressions").multiple(true)))]
@@ -98,11 +99,6 @@ impl Filter {
         let texts = self.grep.iter().chain(&self.host).chain(only_name);
         let texts = texts.map(String::as_str).chain(attributes.iter().map(Attribute::known_text));
         let mut needles: Vec<_> = texts.filter_map(Needle::of).collect();
-        if let Some(pattern) = &self.search
-            && !self.ignore_case
-        {
-            needles.extend(search::needle(pattern));
-        }
         // A longer needle is probably rarer.
         needles.sort_by_key(|needle| std::cmp::Reverse(needle.bytes()));
 
@@ -113,10 +109,9 @@ impl Filter {
             names: self.names.clone(),
             text: self.grep.as_ref().map(|text| Finder::new(text).into_owned()),
             attributes,
-            needles,
         };
         let conditions = Arc::new(conditions);
-        Ok(Some(Matcher { conditions, search, exclusions, decoder: Decoder::default() }))
+        Ok(Some(Matcher { conditions, needles, search, exclusions, decoder: Decoder::default() }))
     }
 
     fn search(&self) -> Result<Option<Search>, String> {
@@ -191,13 +186,13 @@ struct Conditions {
     names: Vec<String>,
     text: Option<Finder<'static>>,
     attributes: Vec<Attribute>,
-    /// Each of these is in a selected record or in its origin.
-    needles: Vec<Needle>,
 }
 
 /// Tests records against the filters other than the time range.
 pub(crate) struct Matcher {
     conditions: Arc<Conditions>,
+    /// Each of these is in a selected record or in its origin.
+    needles: Vec<Needle>,
     search: Option<Search>,
     exclusions: Vec<Search>,
     decoder: Decoder,
@@ -223,10 +218,10 @@ impl Matcher {
     }
 
     fn matches_contents(&mut self, record: &RecordView<'_>, origin: Option<Origin<'_>>) -> bool {
-        let Conditions { host, own_host, text, attributes, needles, .. } = &*self.conditions;
+        let Conditions { host, own_host, text, attributes, .. } = &*self.conditions;
         let value = record.value.unwrap_or_default();
         let parts = [value, record.headers().as_bytes(), origin.map_or(&[], |origin| origin.0)];
-        if !needles.iter().all(|needle| parts.iter().any(|part| needle.may_be_in(part))) {
+        if !self.needles.iter().all(|needle| parts.iter().any(|part| needle.may_be_in(part))) {
             return false;
         }
 
@@ -273,8 +268,11 @@ impl Matcher {
 }
 
 impl Selector for Matcher {
-    fn may_select(&self, records: &[u8]) -> bool {
-        self.conditions.needles.iter().all(|needle| needle.may_be_in(records))
+    fn places(&self, records: &[u8]) -> Places {
+        if !self.needles.iter().all(|needle| needle.may_be_in(records)) {
+            return Places::NONE;
+        }
+        self.search.as_ref().map_or(Places::Anywhere, |search| search.places(records))
     }
 
     fn selects(&mut self, record: &WalkedRecord<'_>) -> bool {
@@ -284,6 +282,7 @@ impl Selector for Matcher {
     fn duplicate(&self) -> Box<dyn Selector> {
         Box::new(Self {
             conditions: Arc::clone(&self.conditions),
+            needles: self.needles.clone(),
             search: self.search.clone(),
             exclusions: self.exclusions.clone(),
             decoder: Decoder::default(),

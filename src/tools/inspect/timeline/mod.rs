@@ -15,20 +15,18 @@ mod outliers;
 mod queue;
 mod selection;
 mod source;
+pub(crate) mod tail;
 mod workers;
 
 use std::ops::RangeInclusive;
 use std::path::PathBuf;
-use std::time::{Duration, SystemTime};
 
 use crate::batch::HEADER_BYTES;
 use crate::batch::origin::Origin;
 use crate::primitives::clock::Clock;
 use crate::storage::inspect::source::SourceError;
-use crate::storage::segments::CLOCK_SKEW_MAX;
 use crate::tools::inspect::gaps::Numbers;
 use crate::tools::inspect::records::{CataloguedRecord, ReadError, Readers};
-use crate::tools::inspect::scanner::Scanner;
 use crate::tools::inspect::timeline::open_batch::OpenBatch;
 use crate::tools::inspect::timeline::queue::{
     BatchChain, Head, KeptBatch, MergeQueue, QueuedBatch,
@@ -37,7 +35,7 @@ use crate::tools::inspect::timeline::selection::{NANOS_PER_MILLI, Searcher, Sele
 use crate::tools::inspect::timeline::source::Files;
 use crate::tools::inspect::timeline::workers::Workers;
 
-pub(crate) use crate::tools::inspect::timeline::selection::{Selector, TIME_NAME};
+pub(crate) use crate::tools::inspect::timeline::selection::{Places, Selector, TIME_NAME};
 pub(crate) use crate::tools::inspect::timeline::source::{Location, Source};
 
 /// How much of a chain is kept from a decompressed block. Other chains may displace the block
@@ -77,14 +75,25 @@ impl Timeline {
         selector: Option<Box<dyn Selector>>,
     ) -> Result<Self, SourceError> {
         let numbers = Numbers::with_ends(dirs)?;
-        let mut files = Files { scanner: Scanner::of(dirs, topic)?, skipped_before_ms: None };
+        let files = Files::since(dirs, topic, since_ms)?;
+        Ok(Self { numbers, ..Self::new(Box::new(files), selector) })
+    }
 
-        if let Ok(since_ms) = u64::try_from(since_ms) {
-            let since = Duration::from_millis(since_ms).saturating_sub(CLOCK_SKEW_MAX);
-            if files.scanner.skip_older(SystemTime::UNIX_EPOCH + since) {
-                files.skipped_before_ms = since.as_millis().try_into().ok();
-            }
-        }
+    /// Like [`Timeline::of`], but also leaves the older batches at the start of each file unread.
+    ///
+    /// # Errors
+    ///
+    /// When a directory or file cannot be read.
+    pub(crate) fn of_tail(
+        dirs: &[PathBuf],
+        topic: Option<&str>,
+        since_ms: i64,
+        selector: Option<Box<dyn Selector>>,
+    ) -> Result<Self, SourceError> {
+        let numbers = Numbers::with_ends(dirs)?;
+        let mut files = Files::since(dirs, topic, since_ms)?;
+        files.scanner.skip_leading(since_ms)?;
+        files.skipped_before_ms = Some(since_ms);
         Ok(Self { numbers, ..Self::new(Box::new(files), selector) })
     }
 

@@ -1,6 +1,6 @@
 //! Decompresses batches, and copies out the records that a search selects.
 
-use std::ops::RangeInclusive;
+use std::ops::{Range, RangeInclusive};
 
 use crate::batch::{HEADER_BYTES, Header, RecordIter, RecordView};
 use crate::storage::segments::Piece;
@@ -19,15 +19,34 @@ const TURN_BYTES_MAX: usize = 4 << 20;
 
 /// The conditions of a search.
 pub(crate) trait Selector: Send {
-    /// Returns false if the encoded `records` lack bytes that every selected record has. This is
-    /// much faster than parsing them.
-    fn may_select(&self, records: &[u8]) -> bool;
+    /// Returns where the encoded `records` may have a selected one. This is much faster than
+    /// parsing them.
+    fn places(&self, records: &[u8]) -> Places;
 
     /// Returns whether a record meets the conditions.
     fn selects(&mut self, record: &WalkedRecord<'_>) -> bool;
 
     /// Returns an equal selector for another thread.
     fn duplicate(&self) -> Box<dyn Selector>;
+}
+
+/// Where encoded records may have a selected one.
+#[derive(PartialEq, Eq)]
+pub(crate) enum Places {
+    Anywhere,
+    /// Each selected record contains one of these byte positions, which ascend.
+    At(Vec<usize>),
+}
+
+impl Places {
+    pub(crate) const NONE: Self = Self::At(Vec::new());
+
+    /// Returns whether the record that occupies `bytes` may be selected.
+    pub(crate) fn include(&self, bytes: Range<usize>) -> bool {
+        let Self::At(positions) = self else { return true };
+        let next = positions.partition_point(|position| *position < bytes.start);
+        positions.get(next).is_some_and(|position| *position < bytes.end)
+    }
 }
 
 /// The selected records of one batch.
@@ -211,11 +230,16 @@ impl Searcher {
             let survey = survey::walk(header, records, |_| {})?;
             return Ok(survey.oldest_ms.map(|oldest_ms| candidate(survey.runs, oldest_ms, None)));
         };
-        if !selector.may_select(records) {
+        let places = selector.places(records);
+        if places == Places::NONE {
             return Ok(None);
         }
 
-        let (runs, selection) = select(header, records, |record| selector.selects(record))?;
+        let mut bytes = 0..0;
+        let (runs, selection) = select(header, records, |record| {
+            bytes = bytes.end..bytes.end + record.encoded.len();
+            places.include(bytes.clone()) && selector.selects(record)
+        })?;
         let oldest = selection.locations.iter().map(|location| location.time).min();
         let oldest_ms = oldest.map(|oldest| oldest.div_euclid(NANOS_PER_MILLI));
         Ok(oldest_ms.map(|oldest_ms| candidate(runs, oldest_ms, Some(Box::new(selection)))))

@@ -1,6 +1,10 @@
 //! Where a timeline gets its batches.
 
+use std::path::PathBuf;
+use std::time::{Duration, SystemTime};
+
 use crate::storage::inspect::source::{SourceError, SourceFile};
+use crate::storage::segments::CLOCK_SKEW_MAX;
 use crate::tools::inspect::scanner::{Scanner, Turn};
 use crate::tools::inspect::snapshot::ListedFile;
 
@@ -51,8 +55,27 @@ pub(crate) struct Location<'a> {
 /// The segment files of receivers.
 pub(super) struct Files {
     pub scanner: Scanner,
-    /// The time before which files were skipped, if any were.
+    /// The time before which batches were skipped, if any were.
     pub skipped_before_ms: Option<i64>,
+}
+
+impl Files {
+    /// Skips the files that have no records from `since_ms` on.
+    pub(super) fn since(
+        dirs: &[PathBuf],
+        topic: Option<&str>,
+        since_ms: i64,
+    ) -> Result<Self, SourceError> {
+        let mut files = Self { scanner: Scanner::of(dirs, topic)?, skipped_before_ms: None };
+
+        if let Ok(since_ms) = u64::try_from(since_ms) {
+            let since = Duration::from_millis(since_ms).saturating_sub(CLOCK_SKEW_MAX);
+            if files.scanner.skip_older(SystemTime::UNIX_EPOCH + since) {
+                files.skipped_before_ms = since.as_millis().try_into().ok();
+            }
+        }
+        Ok(files)
+    }
 }
 
 impl Source for Files {

@@ -2,25 +2,42 @@
 //!
 //! Users know a record from a log file, from `cat`, or from the call that logged it. The expression
 //! is therefore tried on each of these spellings, one line at a time as in grep.
+//!
+//! Spelling is slow, so the stored bytes are first searched for the text that the expression
+//! requires (see `required`). A JSON number must then be found by its stored digits: `1e6` is not
+//! found by `1000000`.
 
+use std::ops::RangeInclusive;
+
+use memchr::memmem::Finder;
 use regex::bytes::{Regex, RegexBuilder};
+use regex_syntax::ParserBuilder;
 
 use crate::batch::RecordView;
 use crate::outputs::decoder::Decoder;
 use crate::primitives::clock::UtcMillis;
+use crate::primitives::names::{LINE_NAME, RESOURCE_NAME, TYPED_NAME, TYPES_HEADER};
 use crate::record::alias::{self, Known};
 use crate::record::line;
 use crate::record::value::{Fields, FieldsBuf, Value};
-use crate::tools::cli::filter::grep_syntax;
 use crate::tools::cli::filter::needle::Needle;
+use crate::tools::cli::filter::{grep_syntax, required};
+use crate::tools::inspect::timeline::Places;
 
-/// The longest sequence of letters and digits in a time, as in `30T12`.
-const TIME_WORD_BYTES_MAX: usize = 5;
+/// The years 0 to 9999 in Unix milliseconds. With longer years, any number could be in a time.
+const TIMES: RangeInclusive<i64> = -62_167_219_200_000..=253_402_300_799_999;
+/// The headers of records whose message or attributes may be stored otherwise than as UTF-8 text.
+const ENCODING_NAMES: [&str; 4] = [LINE_NAME, RESOURCE_NAME, TYPED_NAME, TYPES_HEADER];
+/// How each of those names starts.
+const ENCODING_PREFIX: &str = "logdrive.";
 
 /// A compiled expression, and the buffers of one thread.
 #[derive(Clone)]
 pub(super) struct Search {
     regex: Regex,
+    /// Each of these is in a matching record, unless that has one of [`ENCODING_NAMES`].
+    needles: Vec<Needle>,
+    encoding_prefix: Finder<'static>,
     text: Vec<u8>,
     line: String,
 }
@@ -28,19 +45,56 @@ pub(super) struct Search {
 impl Search {
     /// An error names `flag`.
     pub(super) fn new(flag: &str, pattern: &str, ignores_case: bool) -> Result<Self, String> {
-        let mut builder = RegexBuilder::new(&grep_syntax::translate(pattern));
+        let pattern = grep_syntax::translate(pattern);
+        let mut builder = RegexBuilder::new(&pattern);
         builder.case_insensitive(ignores_case).multi_line(true).crlf(true);
         let regex = builder.build().map_err(|error| {
             format!("{flag}: {error}\nTo search for a character such as ( or [, write \\( or \\[.")
         })?;
-        Ok(Self { regex, text: Vec::new(), line: String::new() })
+
+        let mut parser = ParserBuilder::new().case_insensitive(ignores_case).utf8(false).build();
+        let needles = parser.parse(&pattern).map(|it| required::needles(&it)).unwrap_or_default();
+
+        let encoding_prefix = Finder::new(ENCODING_PREFIX);
+        Ok(Self { regex, needles, encoding_prefix, text: Vec::new(), line: String::new() })
     }
 
     pub(super) fn into_regex(self) -> Regex {
         self.regex
     }
 
+    /// Returns where the encoded `records` may have one that matches.
+    pub(super) fn places(&self, records: &[u8]) -> Places {
+        let Some((first, others)) = self.needles.split_first() else { return Places::Anywhere };
+        if self.has_encoding(records) {
+            return Places::Anywhere;
+        }
+
+        match first.positions(records) {
+            Some(positions) if positions.is_empty() => Places::NONE,
+            _ if !others.iter().all(|needle| needle.may_be_in(records)) => Places::NONE,
+            Some(positions) => Places::At(positions),
+            None => Places::Anywhere,
+        }
+    }
+
     pub(super) fn matches(&mut self, record: &RecordView<'_>, decoder: &mut Decoder) -> bool {
+        self.may_match(record) && self.matches_spelling(record, decoder)
+    }
+
+    fn may_match(&self, record: &RecordView<'_>) -> bool {
+        let headers = record.headers().as_bytes();
+        let parts = [record.value, Some(headers), record.key];
+        let is_there = |needle: &Needle| parts.iter().flatten().any(|part| needle.may_be_in(part));
+        self.needles.iter().all(is_there) || self.has_encoding(headers)
+    }
+
+    fn has_encoding(&self, encoded: &[u8]) -> bool {
+        let mut starts = self.encoding_prefix.find_iter(encoded);
+        starts.any(|at| ENCODING_NAMES.iter().any(|it| encoded[at..].starts_with(it.as_bytes())))
+    }
+
+    fn matches_spelling(&mut self, record: &RecordView<'_>, decoder: &mut Decoder) -> bool {
         self.spell(record, decoder);
         // The first test is the faster one, but lets a match span lines.
         self.regex.is_match(&self.text)
@@ -55,7 +109,7 @@ impl Search {
         let attributes = entry.fields.to_strings(&mut strings).pairs();
 
         line.clear();
-        let time = UtcMillis(record.timestamp_ms);
+        let time = UtcMillis(record.timestamp_ms.clamp(*TIMES.start(), *TIMES.end()));
         let named = attributes.map(|(name, value)| (name, Some(value)));
         line::append(line, time, entry.severity, entry.text, named);
 
@@ -73,21 +127,6 @@ impl Search {
             push_fields(text, fields);
         }
     }
-}
-
-/// Returns bytes that a stored record must have to match `pattern`, if that is plain text.
-pub(super) fn needle(pattern: &str) -> Option<Needle> {
-    if pattern.contains(|it| r"\+*?()|[]{}".contains(it)) {
-        return None;
-    }
-
-    // A format may store an attribute under another name, and the time is stored as a number.
-    let value = pattern.rsplit('=').next()?;
-    let may_be_time = |word: &str| {
-        word.len() <= TIME_WORD_BYTES_MAX && word.chars().all(|it| "0123456789TZ".contains(it))
-    };
-    let words = value.split(|it: char| !it.is_ascii_alphanumeric());
-    Needle::of(words.filter(|word| !may_be_time(word)).max_by_key(|word| word.len())?)
 }
 
 fn push_line(text: &mut Vec<u8>, line: &[u8]) {
@@ -121,3 +160,6 @@ fn push_pair(text: &mut Vec<u8>, name: &[u8], value: &[u8]) {
         text.extend_from_slice(part);
     }
 }
+
+#[cfg(test)]
+mod tests;
