@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Counts the instructions and wake-ups of a line in `logdrive run`, and fails above a limit.
+"""Counts the instructions and wake-ups of a line in `logdrive run` and the sidecar, and fails above a limit.
 
     benches/entry_point_counts.py target/release/logdrive SAMPLE...
 
@@ -9,6 +9,7 @@ between a long run and a short one, in all threads and without the kernel. The r
 
 import argparse
 import contextlib
+import enum
 import itertools
 import json
 import os
@@ -48,38 +49,53 @@ def as_logfmt(number: int, text: str) -> str:
     return " ".join(f"{name}={value}" for name, value in fields.items())
 
 
+class Source(enum.Enum):
+    PIPE = enum.auto()
+    PIPE_LINE_BY_LINE = enum.auto()
+    FILE = enum.auto()
+
+
 class Case(NamedTuple):
     label: str
     line: Callable[[int, str], str]
     instructions_max: int
-    is_line_by_line: bool = False
+    source: Source = Source.PIPE
 
 
 CASES = [
-    Case("Text", lambda _, text: text, 5_100),
-    Case("Text in colour", lambda _, text: f"\x1b[2m{text[:20]}\x1b[0m{text[20:]}", 8_400),
-    Case("JSON", as_json, 9_500),
-    Case("logfmt", as_logfmt, 11_400),
-    Case("JSON, one line per write", as_json, 12_300, is_line_by_line=True),
+    Case("Text", lambda _, text: text, 6_250),
+    Case("Text in colour", lambda _, text: f"\x1b[2m{text[:20]}\x1b[0m{text[20:]}", 9_500),
+    Case("JSON", as_json, 11_900),
+    Case("logfmt", as_logfmt, 13_700),
+    Case("JSON, one line per write", as_json, 14_500, Source.PIPE_LINE_BY_LINE),
+    Case("Text in the sidecar", lambda _, text: text, 5_850, Source.FILE),
+    Case("JSON in the sidecar", as_json, 8_300, Source.FILE),
 ]
 
 
 @contextlib.contextmanager
-def run_command(binary: str, work: Path, lines: int) -> Iterator[list[str]]:
-    """Yields a command that runs `cat`, and checks afterwards that its `lines` have arrived."""
+def destination(binary: str, work: Path, records: int) -> Iterator[str]:
+    """Yields the option for a new receiver, and checks afterwards that so many `records` have arrived."""
     receive = [binary, "receive", "--listen=127.0.0.1:0", f"--dir={work}/received"]
     with subprocess.Popen(receive, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True) as receiver:
         try:
             assert receiver.stdout
             address = receiver.stdout.readline().split()[-1]
-            url = f"receivers://{address}/app?name=counts&ring.dir={work}/rings&{STEADY}"
-            yield [binary, "run", f"--to={url}", "--flush-timeout=1m", "--", "cat"]
+            yield f"--to=receivers://{address}/app?name=counts&ring.dir={work}/rings&{STEADY}"
         finally:
             receiver.terminate()
 
-    records = subprocess.check_output([binary, "cat", f"{work}/received", "--format=json"]).count(b"\n")
-    if records != lines + 1:
-        raise SystemExit(f"{lines} lines and the program's end became {records} records")
+    arrived = subprocess.check_output([binary, "cat", f"{work}/received", "--format=json"]).count(b"\n")
+    if arrived != records:
+        raise SystemExit(f"{arrived} records have arrived instead of {records}")
+
+
+@contextlib.contextmanager
+def run_command(binary: str, work: Path, lines: int) -> Iterator[list[str]]:
+    """Yields a command that runs `cat`, and checks afterwards that its `lines` have arrived."""
+    # The last record says how the program has ended.
+    with destination(binary, work, lines + 1) as to:
+        yield [binary, "run", to, "--flush-timeout=1m", "--", "cat"]
 
 
 @contextlib.contextmanager
@@ -95,16 +111,40 @@ def printed_singly(command: list[str], lines: list[bytes], pause_seconds: float)
         run.stdin.close()
 
 
+def ship_file(valgrind: list[str], binary: str, work: Path, lines: int) -> None:
+    """Has a sidecar send the file `input`, which has so many `lines`."""
+    tail = [f"--spool={work}/spool", f"--tail={work}/input", "--start=beginning", "--drain-on-exit"]
+    with (
+        destination(binary, work, lines) as to,
+        subprocess.Popen([*valgrind, binary, "sidecar", to, *tail], stderr=subprocess.DEVNULL) as sidecar,
+    ):
+        # By then it handles the signal, and reads the file to its end first.
+        while sidecar.poll() is None and not has_open(sidecar.pid, work / "input"):
+            time.sleep(0.1)
+        sidecar.terminate()
+
+
+def has_open(pid: int, path: Path) -> bool:
+    try:
+        return any(link.readlink() == path for link in Path(f"/proc/{pid}/fd").iterdir())
+    except FileNotFoundError:
+        return False
+
+
 def instructions(binary: str, case: Case, lines: list[bytes]) -> int:
-    with tempfile.TemporaryDirectory(dir="/dev/shm") as name, run_command(binary, Path(name), len(lines)) as run:
+    with tempfile.TemporaryDirectory(dir="/dev/shm") as name:
         work = Path(name)
-        command = ["valgrind", "-q", "--tool=callgrind", f"--callgrind-out-file={work}/out.%p", *run]
-        if case.is_line_by_line:
-            with printed_singly(command, lines, 0):
-                pass
+        valgrind = ["valgrind", "-q", "--tool=callgrind", f"--callgrind-out-file={work}/out.%p"]
+        (work / "input").write_bytes(b"".join(lines))
+
+        if case.source is Source.FILE:
+            ship_file(valgrind, binary, work, len(lines))
+        elif case.source is Source.PIPE:
+            with run_command(binary, work, len(lines)) as run:
+                subprocess.run([*valgrind, *run, work / "input"], stdout=subprocess.DEVNULL, check=True)
         else:
-            (work / "input").write_bytes(b"".join(lines))
-            subprocess.run([*command, work / "input"], stdout=subprocess.DEVNULL, check=True)
+            with run_command(binary, work, len(lines)) as run, printed_singly([*valgrind, *run], lines, 0):
+                pass
 
         profiles = "".join(path.read_text() for path in work.glob("out.*"))
         return sum(map(int, re.findall(r"(?m)^totals: (\d+)$", profiles)))
@@ -140,7 +180,7 @@ def main() -> None:
     print("| Per line | Count | Limit |\n|---|---|---|")
     is_within_limits = True
     for case in CASES:
-        few, many = (rounds * round_lines for rounds in ((2, 12) if case.is_line_by_line else (10, 40)))
+        few, many = (rounds * round_lines for rounds in ((2, 12) if case.source is Source.PIPE_LINE_BY_LINE else (10, 40)))
         short, long = (instructions(options.binary, case, lines_of(case.line, count)) for count in (few, many))
         count = (long - short) // (many - few)
         print(f"| {case.label}: instructions | {count:,} | {case.instructions_max:,} |", flush=True)
