@@ -18,9 +18,8 @@ pub(super) fn apply(mut config: Config) -> Result<Config, ConfigError> {
 /// Returns the value that the preset of `config` gives to the option `name`, if any.
 fn default_of(config: &Config, name: &str) -> Option<&'static str> {
     let client = &config.groups.client;
-    let is_set = config.sources.contains_key(name) || config.set_in_main.contains(&name);
     match (client.preset, name) {
-        _ if is_set => None,
+        _ if config.is_set_or_inherited(name) => None,
         (Preset::Production, "redact.detect") => Some("secrets"),
         // A JVM exits normally at SIGTERM, and its handlers are best left alone.
         (Preset::Production, "flush_on_signal") if client.behaviour.handles_faults => Some("true"),

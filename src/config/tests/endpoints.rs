@@ -225,6 +225,21 @@ fn options_override_otel_variables() {
 }
 
 #[test]
+fn a_codec_from_any_source_keeps_gzip_on_a_loopback_address() {
+    let gzip = [(ENDPOINT, "http://localhost"), ("OTEL_EXPORTER_OTLP_COMPRESSION", "gzip")];
+    for (url, variables, is_plain) in [
+        ("otlp://", &gzip[..1], true),
+        ("otlp://", &gzip[..], false),
+        ("kafka://h/t?destination.b=otlp://localhost/t", &[], true),
+        ("kafka://h/t?codec=lz4&destination.b=otlp://localhost/t", &[], false),
+    ] {
+        let found = settings(url, variables).unwrap();
+        let otlp = found.all_destinations().last().unwrap();
+        assert_eq!(otlp.http.request.is_plain_on_loopback, is_plain, "{url}, {variables:?}");
+    }
+}
+
+#[test]
 fn the_documented_recipes_are_valid() {
     let pages = [include_str!("../../../docs/stores.md"), include_str!("../../../docs/kafka.md")];
     let blocks = pages.iter().flat_map(|page| page.split("```"));

@@ -40,7 +40,7 @@ impl DurabilityWarnings {
         let notifier = shared.notifier.clone();
         let user = file::effective_user();
         let do_rings_outlast_kill =
-            outlasts_kill(&slot.arena_path(), &shared.settings, Platform::current(), user);
+            outlasts_kill(&slot.arena_path(), &shared.settings, Platform::if_certain(), user);
         let durability =
             Self { notifier, spool, spool_root, fallbacks_reported: 0, do_rings_outlast_kill };
 
@@ -108,10 +108,18 @@ fn deletes_rings(settings: &Settings, user: u32) -> bool {
 
 /// Returns whether the file `arena` remains after any kill. A container is often removed together
 /// with its files, unless they are on a volume.
-fn outlasts_kill(arena: &Path, settings: &Settings, platform: Platform, user: u32) -> bool {
+fn outlasts_kill(arena: &Path, settings: &Settings, platform: Option<Platform>, user: u32) -> bool {
     // The path decides, because the rings fall back to shared memory if `state.dir` is unusable.
     let is_on_volume = settings.ring.state_dir.as_ref().is_some_and(|dir| arena.starts_with(dir));
-    is_on_volume || !(platform.is_container() || deletes_rings(settings, user))
+    let stays_on_host = match platform {
+        Some(Platform::Host) => !deletes_rings(settings, user),
+        // systemd removes such a unit's /tmp, where `ring.dir` may be.
+        Some(Platform::PrivateUnit) => {
+            settings.ring.dir.is_none() && !deletes_rings(settings, user)
+        }
+        Some(Platform::Container | Platform::ContainerWithOuterMemory) | None => false,
+    };
+    is_on_volume || stays_on_host
 }
 
 /// Returns the root directory that contains the slot directory `slot_dir`. Warnings name the root,
@@ -130,20 +138,23 @@ mod tests {
         const DYNAMIC: u32 = 61_184;
         const SHARED: &str = "/dev/shm/logdrive/app/arena";
         const ON_VOLUME: &str = "/data/app/arena";
+        let pod = Some(Platform::ContainerWithOuterMemory);
 
         for (platform, user, options, arena, expected) in [
-            (Platform::Host, 1_000, "", SHARED, true),
-            (Platform::Host, 1_000, "spool.dir=/data", SHARED, true),
-            (Platform::PrivateUnit, 1_000, "", SHARED, true),
-            (Platform::PrivateUnit, DYNAMIC, "spool.dir=/data", SHARED, false),
-            (Platform::PrivateUnit, DYNAMIC, "state.dir=/data", ON_VOLUME, true),
-            (Platform::Container, 0, "", "/var/tmp/logdrive-0/app/arena", false),
-            (Platform::Container, 0, "spool.dir=/data", SHARED, false),
-            (Platform::Container, 0, "ring.dir=/data", ON_VOLUME, false),
-            (Platform::ContainerWithOuterMemory, 0, "", SHARED, false),
-            (Platform::ContainerWithOuterMemory, 0, "state.dir=/data", ON_VOLUME, true),
+            (Some(Platform::Host), 1_000, "", SHARED, true),
+            (Some(Platform::Host), 1_000, "spool.dir=/data", SHARED, true),
+            (Some(Platform::PrivateUnit), 1_000, "", SHARED, true),
+            (Some(Platform::PrivateUnit), 1_000, "ring.dir=/tmp", "/tmp/app/arena", false),
+            (None, 1_000, "", SHARED, false),
+            (Some(Platform::PrivateUnit), DYNAMIC, "spool.dir=/data", SHARED, false),
+            (Some(Platform::PrivateUnit), DYNAMIC, "state.dir=/data", ON_VOLUME, true),
+            (Some(Platform::Container), 0, "", "/var/tmp/logdrive-0/app/arena", false),
+            (Some(Platform::Container), 0, "spool.dir=/data", SHARED, false),
+            (Some(Platform::Container), 0, "ring.dir=/data", ON_VOLUME, false),
+            (pod, 0, "", SHARED, false),
+            (pod, 0, "state.dir=/data", ON_VOLUME, true),
             // The volume was unusable.
-            (Platform::ContainerWithOuterMemory, 0, "state.dir=/data", SHARED, false),
+            (pod, 0, "state.dir=/data", SHARED, false),
         ] {
             let config = Config::from_url(&format!("kafka://host/topic?{options}")).unwrap();
             let settings = config.settings().unwrap();

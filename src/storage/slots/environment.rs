@@ -22,11 +22,14 @@ pub(crate) enum Platform {
 }
 
 impl Platform {
-    pub(crate) fn current() -> Self {
-        Environment::get().platform
+    /// Returns the platform, or `None` for what only seems to be a host. Sandboxes that leave no
+    /// marker do not have a whole disk as their root.
+    pub(crate) fn if_certain() -> Option<Self> {
+        let Environment { platform, has_disk_root, .. } = *Environment::get();
+        (has_disk_root || platform.is_container()).then_some(platform)
     }
 
-    pub(crate) fn is_container(self) -> bool {
+    pub(super) fn is_container(self) -> bool {
         matches!(self, Self::Container | Self::ContainerWithOuterMemory)
     }
 }
@@ -35,6 +38,7 @@ impl Platform {
 /// variables, and a daemon may clear them.
 pub(super) struct Environment {
     pub(super) platform: Platform,
+    has_disk_root: bool,
     /// The spool root in `$STATE_DIRECTORY`.
     pub(super) state_root: Option<PathBuf>,
 }
@@ -53,8 +57,10 @@ impl Environment {
         };
         let mounts = fs::read("/proc/self/mountinfo").unwrap_or_default();
 
+        let mounts = String::from_utf8_lossy(&mounts);
         Self {
-            platform: platform(markers, &String::from_utf8_lossy(&mounts)),
+            platform: platform(markers, &mounts),
+            has_disk_root: Mount::at(&mounts, "/").is_some_and(|it| it.is_whole_disk()),
             state_root: state_directory().map(|dir| dir.join(STATE_SUBDIRECTORY)),
         }
     }
@@ -91,11 +97,19 @@ impl<'a> Mount<'a> {
         let (root, point) = (paths.next()?, paths.next()?);
         Some(Self { root, point, kind: names.next()?, source: names.next()? })
     }
+
+    fn at(mountinfo: &'a str, point: &str) -> Option<Self> {
+        // A later mount hides an earlier one.
+        mountinfo.lines().rev().filter_map(Self::parse).find(|it| it.point == point)
+    }
+
+    fn is_whole_disk(&self) -> bool {
+        self.root == "/" && self.source.starts_with("/dev/")
+    }
 }
 
 fn platform(markers: Markers, mountinfo: &str) -> Platform {
-    // A later mount hides an earlier one.
-    let at = |point| mountinfo.lines().rev().filter_map(Mount::parse).find(|it| it.point == point);
+    let at = |point| Mount::at(mountinfo, point);
 
     // The variable is missing below a program that clears the environment, as nginx does.
     let has_pod_hosts = at("/etc/hosts").is_some_and(|it| it.root.ends_with("/etc-hosts"));
@@ -108,7 +122,7 @@ fn platform(markers: Markers, mountinfo: &str) -> Platform {
 
     // A virtual machine that was made from Docker's image still has Docker's file.
     let root = at("/");
-    let is_disk = root.as_ref().is_some_and(|it| it.root == "/" && it.source.starts_with("/dev/"));
+    let is_disk = root.as_ref().is_some_and(Mount::is_whole_disk);
     let is_overlay = root.is_some_and(|it| it.kind == "overlay");
     let is_container = is_overlay || markers.has_podman_file || markers.has_docker_file && !is_disk;
     if !is_container {
