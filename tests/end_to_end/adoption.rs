@@ -72,6 +72,8 @@ fn short_lived_process_delivers_an_orphaned_spool() {
         "codec=none&ring.full=block&ring.full_deadline=1m&spool.full=block",
         |client| {
             (0..20_000).for_each(|_| client.log(Severity::Info, &text).unwrap());
+            // The close would abandon a busy batcher, whose thread keeps the slot locked.
+            wait::until("the rings are empty", || client.stats().bytes_in >= 20_000_000);
         },
     );
     let short = env.client(&[receiver.address], "");

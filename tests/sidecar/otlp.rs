@@ -1,11 +1,9 @@
 //! A sidecar with an OTLP destination, checked with the types generated from the OTLP schema.
 
 use std::fs;
-use std::io::Read;
 use std::net::{SocketAddr, TcpStream};
 use std::process::{Child, Command};
 
-use flate2::read::GzDecoder;
 use opentelemetry_proto::tonic::collector::logs::v1::ExportLogsServiceRequest;
 use opentelemetry_proto::tonic::logs::v1::{LogRecord, ResourceLogs, ScopeLogs};
 use prost::Message;
@@ -47,7 +45,7 @@ impl Relay {
         while records.len() < count {
             let mut request = self.server.recv_timeout(wait::TIMEOUT).unwrap().unwrap();
             let mut body = Vec::new();
-            GzDecoder::new(request.as_reader()).read_to_end(&mut body).unwrap();
+            request.as_reader().read_to_end(&mut body).unwrap();
             records.extend(one_by_one(ExportLogsServiceRequest::decode(&body[..]).unwrap()));
             let content_type: Header = PROTOBUF.trim().parse().unwrap();
             request.respond(Response::empty(200).with_header(content_type)).unwrap();

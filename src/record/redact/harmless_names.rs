@@ -9,10 +9,17 @@ const SLOTS: usize = 512;
 const NAME_BYTES_MAX: usize = 64;
 
 /// A cache with one slot for each hash. A later name replaces an earlier one.
-#[derive(Clone, Debug, Default)]
+#[derive(Debug, Default)]
 pub(super) struct HarmlessNames {
     /// Empty until the first name is stored.
     slots: Vec<Option<Vec<u8>>>,
+}
+
+impl Clone for HarmlessNames {
+    /// Returns an empty cache, because some copies of the rules serve only one record.
+    fn clone(&self) -> Self {
+        Self::default()
+    }
 }
 
 impl HarmlessNames {

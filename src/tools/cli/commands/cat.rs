@@ -322,6 +322,9 @@ fn hold_tail_of_files(
         let files = snapshot::take(dirs, topic)?;
         let until_ms = latest_plausible_ms(&files).min(*times.end());
         let start = tail::start_ms(&files, more.saturating_add(count as u64), until_ms)?;
+        // A follower notices a gap only if it has read the client's record before that.
+        let minute_ago = until_ms.saturating_sub(MINUTE_MS);
+        let start = start.map(|it| if arguments.follow { it.min(minute_ago) } else { it });
         let Some(start) = start.filter(|start| start > times.start()) else { break };
 
         let mut timeline = Timeline::of_tail(dirs, topic, start, selector(arguments)?)?;

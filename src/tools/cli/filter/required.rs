@@ -100,7 +100,10 @@ fn stored_forms(word: &Word, escapes: &[String]) -> Option<Choice> {
     let spelled = if word.ignores_case { &lower } else { &word.text };
     let is_in_time = TIME_SHAPE.contains(&lower.replace(|it: char| it.is_ascii_digit(), "0"));
     let is_in_escape = escapes.iter().any(|escape| escape.contains(spelled));
-    if is_in_time || is_in_escape || KEY_NAME.contains(spelled) {
+    // JSON stores `0.0000012` as `1.2e-6`.
+    let is_number = lower.chars().all(|it| it.is_ascii_digit() || ".-".contains(it));
+    let may_have_exponent = is_number && lower.contains("0000");
+    if is_in_time || is_in_escape || may_have_exponent || KEY_NAME.contains(spelled) {
         return None;
     }
 

@@ -4,8 +4,7 @@
 //! is therefore tried on each of these spellings, one line at a time as in grep.
 //!
 //! Spelling is slow, so the stored bytes are first searched for the text that the expression
-//! requires (see `required`). A JSON number must then be found by its stored digits: `1e6` is not
-//! found by `1000000`.
+//! requires (see `required`).
 
 use std::ops::RangeInclusive;
 

@@ -134,6 +134,15 @@ proptest! {
 }
 
 #[test]
+fn a_number_with_an_exponent_may_match_its_digits() {
+    let value = br#"{"latency":1.2e-6}"#.to_vec();
+    let stored = Stored { timestamp_ms: 0, key: None, value, headers: Vec::new() };
+
+    let search = Search::new("", r"latency=0\.0000012", false).unwrap();
+    stored.visit(|record, _| assert!(search.may_match(record)));
+}
+
+#[test]
 fn a_record_without_the_required_text_is_not_spelled() {
     let value = b"GET /cart status=200 from 10.0.0.1:443".to_vec();
     let stored = Stored { timestamp_ms: 0, key: None, value, headers: Vec::new() };
