@@ -1,11 +1,12 @@
 //! Rewrites the parts of an expression that `grep -E` reads differently than the `regex` crate.
 
-/// The POSIX classes of letters, which cover all of Unicode in grep.
+/// The POSIX classes of letters, which cover all of Unicode in grep. They are general categories,
+/// because only test builds of `regex` have properties such as `Alphabetic`.
 const LETTER_CLASSES: [(&str, &str); 4] = [
-    ("[:alpha:]", r"\p{Alphabetic}"),
-    ("[:alnum:]", r"\p{Alphabetic}\d"),
-    ("[:lower:]", r"\p{Lowercase}"),
-    ("[:upper:]", r"\p{Uppercase}"),
+    ("[:alpha:]", r"\p{L}\p{M}"),
+    ("[:alnum:]", r"\p{L}\p{M}\d"),
+    ("[:lower:]", r"\p{Ll}"),
+    ("[:upper:]", r"\p{Lu}"),
 ];
 
 pub(super) fn translate(pattern: &str) -> String {
