@@ -25,7 +25,8 @@ fn uncompressed_records_are_sent_compressed() {
 #[test]
 fn a_synced_spool_stores_them_compressed() {
     let mut scenario = repetitive();
-    scenario.setup.options += "&spool.sync=batch";
+    // `spool.sync` needs a `spool.dir`, which the simulation then replaces.
+    scenario.setup.options += "&spool.sync=batch&spool.dir=/replaced";
     add(&mut scenario, 1_000, log(10, 100, 5_000));
     let report = play(&scenario);
     assert!(report.stored_bytes_max < 10_000, "{}", report.stored_bytes_max);
