@@ -120,7 +120,7 @@ impl Member<'_> {
         let is_http = scheme.api.is_some();
 
         match (spec.name, family(spec.name)) {
-            ("watermarks.topic" | "topic.auto_create", _) => is_kafka,
+            ("topic.auto_create", _) => is_kafka,
             ("client_id" | "acks" | "idempotence" | "request.timeout", _) => scheme.is_numbered,
             ("lane.batches_in_flight_max", _) => scheme.is_numbered,
             ("standby", _) | (_, "lanes" | "rebind") => is_remote && !is_kafka,
@@ -133,7 +133,7 @@ impl Member<'_> {
             (_, "rotate" | "file") => matches!(place, Some(LocalTarget::File(_))),
             (_, output @ ("syslog" | "elasticsearch")) => scheme.name == output,
             (_, "http") => is_http,
-            (_, "aws") => is_kafka || is_http,
+            ("watermarks.topic", _) | (_, "aws") => is_kafka || is_http,
             (_, "sasl" | "proxy") => scheme.is_numbered || is_http,
             _ => is_remote || additional::INHERITED.contains(&spec.group),
         }

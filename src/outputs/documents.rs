@@ -8,11 +8,15 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 
 use crate::batch;
 use crate::batch::RecordView;
+use crate::primitives::ids::InstanceId;
 
 /// The unique ID of a record: its instance ID and record number, in URL-safe base64.
 pub(crate) type Id = [u8; 32];
 
 const DIGITS: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
+
+/// More records than a run can log: ten million a second for 300 days.
+const NUMBERS_MAX: u64 = 1 << 48;
 
 /// Derives a unique ID for each record of a batch, as the records are read in order.
 ///
@@ -64,14 +68,28 @@ impl Ids {
 /// Returns an ID for a record that has none of its own. Each attempt to send it gets another.
 pub(crate) fn random_id() -> Id {
     let state = RandomState::new();
-    std::array::from_fn(|index| DIGITS[state.hash_one(index) as usize % DIGITS.len()])
+    let mut id: Id =
+        std::array::from_fn(|index| DIGITS[state.hash_one(index) as usize % DIGITS.len()]);
+    // This digit is part of the number's highest byte, so `parse_id` refuses the ID.
+    id[22] = b'_';
+    id
+}
+
+/// Returns the instance and the record number in `text`, unless it is the ID of another producer.
+pub(crate) fn parse_id(text: &str) -> Option<(InstanceId, u64)> {
+    let mut bytes = [0; 24];
+    URL_SAFE_NO_PAD.decode_slice(Id::try_from(text.as_bytes()).ok()?, &mut bytes).ok()?;
+
+    let (instance, number) = bytes.split_first_chunk()?;
+    let number = u64::from_be_bytes(number.try_into().ok()?);
+    (number < NUMBERS_MAX).then_some((InstanceId(*instance), number))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::batch::{Builder, Compressor, Header, Record, RecordIter};
-    use crate::primitives::ids::{BatchIdentity, InstanceId};
+    use crate::primitives::ids::BatchIdentity;
     use crate::primitives::names::SEVERITY_HEADER;
     use std::collections::BTreeSet;
 

@@ -15,7 +15,7 @@ pub(crate) mod aws;
 #[cfg(feature = "http")]
 pub(crate) mod decoder;
 #[cfg(feature = "http")]
-mod documents;
+pub(crate) mod documents;
 #[cfg(feature = "http")]
 pub(crate) mod elasticsearch;
 #[cfg(all(feature = "http", any(test, fuzzing)))]

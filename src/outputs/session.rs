@@ -151,6 +151,18 @@ pub(crate) struct Source {
     pub(crate) is_other_topic: bool,
 }
 
+/// The request of [`Session::post_ends`].
+#[cfg_attr(not(feature = "http"), expect(dead_code))]
+pub struct PostedEnds<'a> {
+    pub(crate) token: u64,
+    pub(crate) topic: &'a str,
+    /// A whole uncompressed batch.
+    pub(crate) batch: &'a [u8],
+    pub(crate) style: Style,
+    /// When the connection fails without a response.
+    pub(crate) deadline: Moment,
+}
+
 /// Describes a batch that is ready to send, so that a session can say whether it has room for it.
 #[derive(Clone, Copy, Debug)]
 pub struct BatchInfo<'a> {
@@ -286,6 +298,17 @@ pub trait Session: Send {
         None
     }
 
+    /// Returns whether this is an HTTP session that can take [`Session::post_ends`] now.
+    fn can_post_ends(&self) -> bool {
+        false
+    }
+
+    /// Sends ends as documents. The response arrives as [`Event::EndsProduced`]. Returns false if
+    /// the request cannot be sent.
+    fn post_ends(&mut self, _ends: PostedEnds<'_>) -> bool {
+        false
+    }
+
     /// Returns the interface for metadata and producer IDs, if the protocol has them.
     fn cluster(&mut self) -> Option<&mut dyn ClusterSession> {
         None
@@ -361,7 +384,7 @@ pub enum Event {
     },
     /// The response to [`ClusterSession::tell_ends`].
     EndsAnswered { token: u64, is_stored: bool },
-    /// The response to [`ClusterSession::produce_ends`].
+    /// The response to [`ClusterSession::produce_ends`] or [`Session::post_ends`].
     EndsProduced { token: u64, answer: Answer },
     /// The response to a metadata request.
     Metadata(Cluster),

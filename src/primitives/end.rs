@@ -22,7 +22,7 @@
 //! | `cut` | Recovery of a `logdrive run` whose rings say nothing about its pipes |
 //! | `damaged` | Whoever finds the rings corrupt or truncated |
 //! | `open` | A close, for a limited number of the other slots of its name that remain |
-//! | `open` | A `kafka://` client for itself, since its batches carry no name |
+//! | `open` | A client of Kafka or a store for itself, since its batches carry no name |
 //!
 //! An `open` end with a `TIME` is a *watermark*: the running client had accepted `RECORDS` records
 //! by then. Watermarks are neither merged nor saved, because the next one follows soon.

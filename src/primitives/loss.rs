@@ -83,6 +83,12 @@ pub enum Cause {
 }
 
 impl Cause {
+    /// Returns the cause with this [`Cause::name`], if this version knows it.
+    pub(crate) fn from_name(name: &str) -> Option<Self> {
+        let mut causes = DropReason::ALL.map(Self::Dropped).into_iter().chain([Self::Damaged]);
+        causes.find(|cause| cause.name() == name)
+    }
+
     /// Returns the cause for a numeric code that was stored on disk or in a loss report.
     pub fn from_number(number: u32) -> Self {
         match DropReason::ALL.get(number as usize) {

@@ -3,7 +3,7 @@
 use std::fmt;
 
 use crate::primitives::ids::InstanceId;
-use crate::primitives::loss::{Cause, DropReason};
+use crate::primitives::loss::Cause;
 
 /// The name of the header. Its value is a [`LostTotal`] as text.
 pub(crate) const HEADER_NAME: &str = "logdrive.lost";
@@ -30,9 +30,7 @@ impl LostTotal {
     pub(crate) fn parse(value: &[u8]) -> Option<Self> {
         let mut fields = str::from_utf8(value).ok()?.split(' ');
         let instance = InstanceId::parse(fields.next()?)?;
-        let name = fields.next()?;
-        let mut causes = DropReason::ALL.map(Cause::Dropped).into_iter().chain([Cause::Damaged]);
-        let cause = causes.find(|cause| cause.name() == name)?;
+        let cause = Cause::from_name(fields.next()?)?;
         let total = fields.next()?.parse().ok()?;
         let end = fields.next()?.parse().ok()?;
         Some(Self { instance, cause, total, end })
@@ -48,6 +46,7 @@ impl fmt::Display for LostTotal {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::primitives::loss::DropReason;
 
     #[test]
     fn golden_text() {

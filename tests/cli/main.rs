@@ -14,6 +14,7 @@ mod doctor;
 mod documentation;
 mod endpoints;
 mod ends;
+mod exports;
 mod fleet;
 mod health;
 mod kafka;

@@ -16,6 +16,9 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
+use zeroize::Zeroizing;
+
+use crate::batch::Header;
 use crate::outputs::api::HttpApi;
 use crate::outputs::http::head::Head;
 pub(crate) use crate::outputs::http::part::Part;
@@ -24,7 +27,7 @@ pub(crate) use crate::outputs::http::response::Response;
 pub(crate) use crate::outputs::http::status::Reply;
 use crate::outputs::session::{
     Answer, BatchInfo, Broken, Connect, ConnectionInfo, Event, Fault, Flattening, Options,
-    Outgoing, Rejected, Room, Session, Source,
+    Outgoing, Portion, PostedEnds, Rejected, Room, Session, Source,
 };
 use crate::outputs::transmit::{Included, Job, Transmit, TransmitBatch};
 use crate::primitives::ids::Moment;
@@ -123,6 +126,10 @@ struct Request {
     job: Option<Job>,
     /// The batches in the encoded request body.
     encoded: Vec<EncodedBatch>,
+    /// The deadline of a request with ends. The sender watches that of other requests.
+    ends_deadline: Option<Moment>,
+    /// The whole request with ends, until it is written.
+    unwritten: Option<Transmit>,
 }
 
 struct EncodedBatch {
@@ -176,6 +183,11 @@ impl HttpSession {
 
         let answers = refusal.unwrap_or_else(|| self.service.classify(&reply));
         for (answer, batch) in answers.into_iter().zip(request.encoded) {
+            if request.ends_deadline.is_some() {
+                self.events.push_back(Event::EndsProduced { token: batch.token, answer });
+                continue;
+            }
+
             let (answer, flattened) =
                 flattening::per_record(answer, batch.flattening, batch.records);
             if flattened > 0 {
@@ -246,6 +258,45 @@ impl Session for HttpSession {
         true
     }
 
+    fn can_post_ends(&self) -> bool {
+        self.request.is_none() && !self.is_closing
+    }
+
+    fn post_ends(&mut self, ends: PostedEnds<'_>) -> bool {
+        let PostedEnds { token, topic, style, deadline, .. } = ends;
+        let Some((header, stored)) = ends.batch.split_first_chunk() else { return false };
+        let Ok(decoded) = Header::decode(header) else { return false };
+        if let Some(head) = self.next_head.take() {
+            self.head = head;
+        }
+
+        let records = decoded.record_count.cast_unsigned();
+        let flattening = Flattening::None;
+        let batch = body::Batch {
+            transmit: TransmitBatch { token, header: *header, body_bytes: stored.len() as u32 },
+            topic: topic.to_owned(),
+            flattening,
+            style,
+            portion: Portion { skipped: 0, records, request_bytes_max: usize::MAX },
+            source: Source::default(),
+            may_compress: false,
+        };
+        let path = self.head.target(&self.service.path(topic));
+        let sign = self.head.signing("POST", &path);
+        let body = body::encode(&*self.service, vec![(batch, stored.to_vec())], sign);
+        let head = Zeroizing::new(self.head.post(&path, self.service.api().content_type));
+
+        let head = [&head[..], &body.bytes].concat();
+        self.request = Some(Request {
+            has_started: true,
+            encoded: vec![EncodedBatch { token, records, flattening }],
+            ends_deadline: Some(deadline),
+            unwritten: Some(Transmit { head, batch: None, tail: &[] }),
+            ..Request::default()
+        });
+        true
+    }
+
     fn update_credentials(&mut self, info: ConnectionInfo<'_>) -> bool {
         self.next_head = Head::new(&self.head.options, self.service.api().token_kind, &info).ok();
         self.next_head.is_some()
@@ -268,7 +319,10 @@ impl Session for HttpSession {
 
     fn handle_written(&mut self, _token: u64) {}
 
-    fn handle_timeout(&mut self, _now: Moment) -> Result<(), Broken> {
+    fn handle_timeout(&mut self, now: Moment) -> Result<(), Broken> {
+        if self.poll_timeout().is_some_and(|deadline| now >= deadline) {
+            return Err(Broken("the server has not responded to a watermark".to_owned()));
+        }
         Ok(())
     }
 
@@ -282,6 +336,10 @@ impl Session for HttpSession {
 
     fn poll_transmit(&mut self) -> Option<Transmit> {
         let request = self.request.as_mut()?;
+        if request.unwritten.is_some() {
+            return request.unwritten.take();
+        }
+
         let batch = Some(request.pending.get(request.loaded)?.transmit);
         let head = if request.has_started {
             Vec::new()
@@ -355,7 +413,7 @@ impl Session for HttpSession {
     }
 
     fn poll_timeout(&self) -> Option<Moment> {
-        None
+        self.request.as_ref()?.ends_deadline
     }
 
     fn is_ready(&self) -> bool {
@@ -372,9 +430,8 @@ mod tests {
     use super::*;
     use crate::batch::{Builder, Compressor, Record};
     use crate::outputs::sasl::{Credentials, Secret};
-    use crate::outputs::session::{Acks, ConnectionInfo, Portion};
+    use crate::outputs::session::{Acks, ConnectionInfo};
     use crate::primitives::ids::{BatchIdentity, InstanceId};
-    use zeroize::Zeroizing;
 
     struct Echo;
 

@@ -7,7 +7,7 @@
 //! ```
 //!
 //! An end is no record, so it takes no room in a spool and never appears among the logs. Receivers
-//! have a request for it, and a Kafka broker gets it only in `watermarks.topic`.
+//! have a request for it, and other servers get it only in `watermarks.topic`.
 //!
 //! Ends that could not be sent are saved in the slot, which then stays even without records.
 //! Whoever removes a drained orphan takes its ends into its own slot, so an outage leaves one such

@@ -155,17 +155,21 @@ impl<'a> ReportWriter<'a> {
         }
 
         let count: u64 = ranges.iter().map(|range| range.end - range.start).sum();
-        let mut body = match ranges.first() {
-            Some(Range { start, .. }) => {
-                format!(
-                    "logdrive: {count} records from number {start} of {instance} were lost ({name})"
-                )
+        // `verify` has only this text in a log store, so it bounds the numbers of all lost records.
+        let last = ranges.last().map_or(0, |range| range.end).max(lost.end).checked_sub(1);
+        let which = match (ranges, last) {
+            ([only], _) if lost.end == 0 => format!("{count} records from number {}", only.start),
+            ([first, ..], Some(last)) => {
+                format!("{count} records from number {} to {last}", first.start)
             }
-            None => {
-                Loss { instance, records: 0..0, cause }.append_to_header(&mut header);
-                format!("logdrive: records of {instance} were lost ({name})")
-            }
+            (_, Some(last)) => format!("records up to number {last}"),
+            (_, None) => "records".to_owned(),
         };
+        if ranges.is_empty() {
+            Loss { instance, records: 0..0, cause }.append_to_header(&mut header);
+        }
+
+        let mut body = format!("logdrive: {which} of {instance} were lost ({name})");
         if total > count {
             body += &format!(", {total} in total");
         }

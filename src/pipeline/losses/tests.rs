@@ -103,8 +103,8 @@ fn reports_wait_for_the_destination_and_for_the_previous_round() {
     assert!(!client.losses.can_report() && !client.losses.has_no_taker());
     client.observe(0, &[]);
     let expected = [
-        "app logdrive: 256 records from number 0 of ID were lost (damaged), 300 in total",
-        "app logdrive: 44 records from number 512 of ID were lost (damaged), 300 in total",
+        "app logdrive: 256 records from number 0 to 510 of ID were lost (damaged), 300 in total",
+        "app logdrive: 44 records from number 512 to 598 of ID were lost (damaged), 300 in total",
         "app logdrive: ID has refused 5 records in total (record_too_large)",
     ];
     assert_eq!(client.write(), expected);

@@ -33,12 +33,7 @@ impl<'a> Stored<'a> {
             return Err("pass either kafka:// or receivers:// URLs; no others can be read".into());
         }
 
-        let mut topics = Vec::new();
-        for url in urls {
-            let target = Target::new(url.to_owned(), Vec::new());
-            let config = target.config_with_destinations(&DEFAULTS, None)?;
-            consumer::add_distinct(&mut topics, config.main_destination().settings()?);
-        }
+        let topics = distinct_settings(&urls)?;
         Ok(if is_kafka { Self::Topics(topics) } else { Self::Receivers(topics) })
     }
 
@@ -72,6 +67,17 @@ impl<'a> Stored<'a> {
     }
 }
 
-fn as_url(argument: &Path) -> Option<&str> {
+/// Returns the settings of each distinct topic among `urls`.
+pub(crate) fn distinct_settings(urls: &[&str]) -> Result<Vec<Settings>, Box<dyn Error>> {
+    let mut topics = Vec::new();
+    for url in urls {
+        let target = Target::new((*url).to_owned(), Vec::new());
+        let config = target.config_with_destinations(&DEFAULTS, None)?;
+        consumer::add_distinct(&mut topics, config.main_destination().settings()?);
+    }
+    Ok(topics)
+}
+
+pub(crate) fn as_url(argument: &Path) -> Option<&str> {
     argument.to_str().filter(|text| text.contains("://") && !argument.exists())
 }

@@ -141,7 +141,7 @@ impl Cluster {
         let failed = |cause| Failure::Retriable(format!("{endpoint}: {cause}"));
         let mut broker = match self.connections.remove(endpoint) {
             Some(broker) => broker,
-            None => self.connect(endpoint).map_err(failed)?,
+            None => self.connect(endpoint, Broker::connect).map_err(failed)?,
         };
         let response = broker.call(request).map_err(failed)?;
 
@@ -177,7 +177,12 @@ impl Cluster {
         Err(Failure::Retriable(format!("no broker is available: {}", causes.join("; "))))
     }
 
-    fn connect(&mut self, endpoint: &Endpoint) -> connection::Result<Broker> {
+    /// Returns the result of `open` for the first address of `endpoint` at which it succeeds.
+    pub(super) fn connect<T>(
+        &mut self,
+        endpoint: &Endpoint,
+        open: impl Fn(&Probe<'_>) -> connection::Result<T>,
+    ) -> connection::Result<T> {
         let settings = &self.settings;
         let keyring = self.credentials.keyring().ok_or("there is no token")?;
         let server = (endpoint.name.0.as_str(), endpoint.name.1);
@@ -189,8 +194,8 @@ impl Cluster {
 
         let mut causes = Vec::new();
         for address in addresses {
-            match Broker::connect(&Probe { settings, keyring, server, address, timeout }) {
-                Ok(broker) => return Ok(broker),
+            match open(&Probe { settings, keyring, server, address, timeout }) {
+                Ok(opened) => return Ok(opened),
                 Err(cause) => causes.push(cause.to_string()),
             }
         }

@@ -6,6 +6,7 @@
 //! also returns the records of aborted transactions.
 //!
 //! * `kafka` and `receivers` are sources for the verifier. `counting` passes it their batches.
+//! * `elasticsearch` reads the documents of indices for the verifier, and shares only `cluster`.
 //! * `remote` asks one receiver for its topics, ends and damage.
 //! * `topic` finds leaders and offsets, fetches, and retries.
 //! * `partition` splits responses into batches, and notices what Kafka has removed.
@@ -16,6 +17,7 @@
 mod broker;
 mod cluster;
 mod counting;
+pub(crate) mod elasticsearch;
 mod failure;
 pub(crate) mod kafka;
 mod mirror;

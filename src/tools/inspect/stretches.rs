@@ -61,6 +61,15 @@ impl Stretches {
         }
     }
 
+    pub(super) fn iter(&self) -> impl Iterator<Item = &Stretch> {
+        self.by_start.values()
+    }
+
+    pub(super) fn contains(&self, number: u64) -> bool {
+        let last = self.by_start.range(..=number).next_back();
+        last.is_some_and(|(_, stretch)| number < stretch.records.end)
+    }
+
     pub(super) fn ranges(&self) -> impl Iterator<Item = Range<u64>> {
         self.by_start.values().map(|stretch| stretch.records.clone())
     }

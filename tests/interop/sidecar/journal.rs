@@ -92,9 +92,9 @@ fn the_start_position_is_saved_before_any_entry_arrives() {
         fs::remove_dir_all(host.log("")).unwrap();
         write(&host, "web", 2, &["b", "c"]);
         let metrics = host.start_configured(&config);
-        let report =
-            r#"{"message":"logdrive: the sidecar dropped 1 input records in total (unreadable)"}"#;
-        assert_eq!(arrived(&host, 4), format!("abc{report}"));
+        let report = "logdrive: the sidecar dropped 1 input records in total (unreadable)";
+        let arrived = arrived(&host, 4);
+        assert!(arrived.starts_with(&format!(r#"abc{{"message":"{report}"#)), "{arrived}");
         assert_eq!(metrics.sum("reason=\"unreadable\""), 1);
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! A *round* sends some ends on every connection, so that each receiver's directory shows what the
 //! others should have. One receiver that has stored them is enough. Watermarks are sent once on
-//! every connection, outside the rounds. A Kafka cluster gets both on one connection, for its
+//! every connection, outside the rounds. Kafka and the HTTP outputs get both on one connection, for
 //! `watermarks.topic`.
 //!
 //! Invariant: no end is told while a loss is unreported. That loss may be of an instance that no
@@ -69,11 +69,12 @@ impl EndSender {
         mailbox: &Mailbox,
         arena: Option<&(Arc<Arena>, usize)>,
     ) -> Self {
-        if !settings.target.scheme.may_take_ends() {
+        if !settings.may_take_ends() {
             mailbox.ends().peer_support = PeerSupport::Unsupported;
         }
 
-        let needs_introduction = settings.target.scheme.routing == Routing::Partitions;
+        let needs_introduction = settings.watermarks_topic().is_some()
+            || settings.target.scheme.routing == Routing::Partitions;
         let own = match arena {
             Some((arena, index)) if needs_introduction => arena.destination_infos().get(*index),
             Some(_) | None => None,
@@ -214,7 +215,7 @@ impl EndSender {
     fn finish_round(&mut self, cx: &mut SenderContext, mailbox: &Mailbox) {
         let Some(round) = &mut self.round else { return };
         round.ask(cx);
-        round.pending.retain(|lane| cx.pool.cluster(*lane).is_some());
+        round.pending.retain(|lane| cx.pool.session(*lane).is_some_and(|it| it.is_ready()));
 
         let awaits_others = cx.watermark_topic.is_none() && is_connecting(cx);
         let is_answered = round.pending.is_empty() && !awaits_others;
@@ -298,14 +299,14 @@ fn maintain_topic(cx: &mut SenderContext, mailbox: &Mailbox) {
     let mut ends = mailbox.ends();
     ends.peer_support = topic.support();
     let is_needed = ends.has_watermarks() || !ends.untold().is_empty();
-    if is_needed && let Some(at) = topic.search(&cx.pool, cx.now) {
+    if is_needed && let Some(at) = topic.search(&mut cx.pool, cx.now) {
         cx.wake_by(at);
     }
 }
 
 fn send_watermarks(cx: &mut SenderContext, watermarks: &[End]) {
     if let Some(topic) = &mut cx.watermark_topic {
-        for watermarks in watermarks.chunks(ROUND_ENDS_MAX) {
+        for watermarks in watermarks.chunks(topic.request_ends_max(ROUND_ENDS_MAX)) {
             topic.send(&mut cx.pool, cx.now, WATERMARKS_TOKEN, watermarks);
         }
         return;
@@ -348,7 +349,7 @@ fn is_connecting(cx: &SenderContext) -> bool {
 /// Returns whether a connected server takes ends.
 fn can_send(cx: &mut SenderContext) -> bool {
     if let Some(topic) = &cx.watermark_topic {
-        return topic.route(&cx.pool).is_some();
+        return topic.route(&mut cx.pool).is_some();
     }
     cx.pool.ids().any(|lane| cx.pool.cluster(lane).is_some_and(|cluster| cluster.takes_ends()))
 }

@@ -1,5 +1,5 @@
-//! Produces ends and watermarks to the topic that `watermarks.topic` names, for brokers that have
-//! no request for them.
+//! Produces ends and watermarks to the topic that `watermarks.topic` names, for servers that have
+//! no request for them. In Kafka, each is this record:
 //!
 //! ```text
 //! key       the instance
@@ -11,17 +11,21 @@
 //! Ends give the same result in any order and number. So they need no producer ID, and go to any
 //! partition whose leader is connected. The topic is never created, and log records do not depend
 //! on it.
+//!
+//! An HTTP output gets each as a document whose message is a [`Marker`], on any idle connection.
 
 use std::time::Duration;
 
 use crate::batch::plain::PlainBatch;
 use crate::config::Settings;
-use crate::outputs::session::{Answer, RetryHint, Routing, Topic, TopicState};
+use crate::outputs::session::{Answer, PostedEnds, RetryHint, Routing, Topic, TopicState};
 use crate::pipeline::losses::ends::PeerSupport;
 use crate::pipeline::sender::connections::hosts::broker_endpoint;
 use crate::pipeline::sender::connections::pool::ConnectionPool;
-use crate::primitives::end::{End, TOPICS_HEADER, WATERMARK_INTERVAL};
+use crate::primitives::end::{End, TOPICS_HEADER, UNTOLD_MAX, WATERMARK_INTERVAL};
 use crate::primitives::ids::{EndpointId, LaneId, Moment};
+use crate::primitives::marker::Marker;
+use crate::primitives::names::SEVERITY_HEADER;
 use crate::primitives::vec_map::VecSet;
 
 /// A longer list of topics is omitted.
@@ -38,6 +42,7 @@ struct LedPartition {
 
 pub(crate) struct WatermarkTopic {
     pub(crate) name: String,
+    routing: Routing,
     /// The value of [`TOPICS_HEADER`].
     log_topics: Option<String>,
     /// `None` until the first metadata.
@@ -58,11 +63,9 @@ pub(crate) struct WatermarkTopic {
 impl WatermarkTopic {
     /// Returns `None` if the destination has no such topic.
     pub(crate) fn new(settings: &Settings, seed: u64, is_relay: bool) -> Option<Self> {
-        if settings.target.scheme.routing != Routing::Partitions {
-            return None;
-        }
         Some(Self {
-            name: settings.session.watermarks_topic.clone()?,
+            name: settings.watermarks_topic()?.to_owned(),
+            routing: settings.target.scheme.routing,
             // A relay does not know which of its producers uses which topic.
             log_topics: (!is_relay).then(|| settings.topic.clone()),
             partitions: None,
@@ -123,23 +126,21 @@ impl WatermarkTopic {
 
     pub(super) fn handle_answer(&mut self, answer: &Answer) {
         self.unanswered_since = None;
+        let cause = answer.reason().unwrap_or("the server does not take its records");
         match answer {
             Answer::Delivered(_) => {
                 self.has_stored = true;
                 self.failures = 0;
             }
-            Answer::Retriable(error) if error.hint == RetryHint::Denied => {
-                self.note_refusal(&error.reason);
-            }
-            Answer::Retriable(error) => {
+            Answer::Retriable(error) if error.hint == RetryHint::Denied => self.note_refusal(cause),
+            Answer::Retriable(_) | Answer::Itemized(_) => {
                 self.try_another_leader();
                 self.failures = self.failures.saturating_add(1);
                 if self.failures >= FAILURES_MAX {
-                    self.note_refusal(&error.reason);
+                    self.note_refusal(cause);
                 }
             }
-            Answer::Rejected(error) => self.note_refusal(&error.reason),
-            _ => self.note_refusal("the broker does not take its records"),
+            _ => self.note_refusal(cause),
         }
     }
 
@@ -152,7 +153,7 @@ impl WatermarkTopic {
     pub(super) fn support(&self) -> PeerSupport {
         if self.has_refused && !self.has_stored {
             PeerSupport::Refused
-        } else if self.partitions.is_some() {
+        } else if self.partitions.is_some() || !self.is_partitioned() {
             PeerSupport::Supported
         } else {
             PeerSupport::Unknown
@@ -170,7 +171,7 @@ impl WatermarkTopic {
     }
 
     /// Looks for a leader that takes the waiting ends. Without one, returns when to call again.
-    pub(super) fn search(&mut self, pool: &ConnectionPool, now: Moment) -> Option<Moment> {
+    pub(super) fn search(&mut self, pool: &mut ConnectionPool, now: Moment) -> Option<Moment> {
         let is_silent = self.unanswered_since.is_some_and(|at| now.since(at) >= LEADER_TIME);
         if self.partitions.is_none() || (self.route(pool).is_some() && !is_silent) {
             return None;
@@ -186,7 +187,12 @@ impl WatermarkTopic {
     }
 
     /// Returns a partition that can be written now, after the lane of its leader.
-    pub(super) fn route(&self, pool: &ConnectionPool) -> Option<(LaneId, i32)> {
+    pub(super) fn route(&self, pool: &mut ConnectionPool) -> Option<(LaneId, i32)> {
+        if !self.is_partitioned() {
+            let mut lanes = pool.ids();
+            let is_idle = |lane: &LaneId| pool.session(*lane).is_some_and(|it| it.can_post_ends());
+            return Some((lanes.find(is_idle)?, 0));
+        }
         if self.is_stale {
             return None;
         }
@@ -209,19 +215,47 @@ impl WatermarkTopic {
     ) -> Option<LaneId> {
         let (lane, partition) = self.route(pool)?;
 
-        let header = self.log_topics.as_ref().map(|it| (TOPICS_HEADER, Some(it.as_bytes())));
+        let batch = self.batch_of(ends, pool.wall_ms());
+        let is_sent = if self.is_partitioned() {
+            pool.cluster(lane)?.produce_ends(now, token, &self.name, partition, &batch)
+        } else {
+            let style = pool.settings.batch.document_style();
+            let deadline = now.after(pool.settings.acknowledgement_deadline());
+            let ends = PostedEnds { token, topic: &self.name, batch: &batch, style, deadline };
+            pool.session(lane)?.post_ends(ends)
+        };
+        if !is_sent {
+            return None;
+        }
+
+        self.unanswered_since.get_or_insert(now);
+        Some(lane)
+    }
+
+    /// Returns how many ends a request may have, given the limit for Kafka's protocol. An HTTP
+    /// connection takes one request at a time, so that must have all.
+    pub(super) fn request_ends_max(&self, in_kafka: usize) -> usize {
+        if self.is_partitioned() { in_kafka } else { UNTOLD_MAX }
+    }
+
+    fn batch_of(&self, ends: &[End], time_ms: i64) -> Vec<u8> {
+        let topics = self.log_topics.as_deref();
         let mut batch = PlainBatch::default();
         for end in ends {
             let key = end.instance.to_string();
-            batch.push(key.as_bytes(), end.to_string().as_bytes(), header.as_slice());
+            if self.is_partitioned() {
+                let header = topics.map(|it| (TOPICS_HEADER, Some(it.as_bytes())));
+                batch.push(key.as_bytes(), end.to_string().as_bytes(), header.as_slice());
+            } else {
+                let text = Marker { topics, end: end.clone() }.to_string();
+                batch.push(key.as_bytes(), text.as_bytes(), &[(SEVERITY_HEADER, Some(b"INFO"))]);
+            }
         }
-        let batch = batch.finish(0, ends.len() as i32, pool.wall_ms());
+        batch.finish(0, ends.len() as i32, time_ms)
+    }
 
-        if !pool.cluster(lane)?.produce_ends(now, token, &self.name, partition, &batch) {
-            return None;
-        }
-        self.unanswered_since.get_or_insert(now);
-        Some(lane)
+    fn is_partitioned(&self) -> bool {
+        self.routing == Routing::Partitions
     }
 
     fn in_turn(&self) -> impl Iterator<Item = &LedPartition> {
@@ -232,7 +266,7 @@ impl WatermarkTopic {
 
     fn try_another_leader(&mut self) {
         self.turn = self.turn.wrapping_add(1);
-        self.is_stale = true;
+        self.is_stale = self.is_partitioned();
         self.unanswered_since = None;
     }
 

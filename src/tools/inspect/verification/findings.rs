@@ -179,6 +179,12 @@ impl Findings {
         (is_known && until_ms > self.period.since_ms).then_some(until_ms)
     }
 
+    /// Returns the time up to which no run has a gap, if the verdict is unknown from then on.
+    pub(crate) fn without_gap_until_ms(&self) -> Option<i64> {
+        let until_ms = self.totals.complete_until_ms(self.period);
+        (self.verdict() == Verdict::Unknown && until_ms > self.period.since_ms).then_some(until_ms)
+    }
+
     /// Returns the time up to which one of the `services` is complete.
     pub(crate) fn complete_until_ms_of(&self, service: &Counts) -> i64 {
         let until_ms = service.complete_until_ms(self.period);

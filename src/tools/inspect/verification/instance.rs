@@ -75,6 +75,10 @@ pub(super) struct InstanceTally {
     is_ahead: bool,
     /// The numbers from this one on are ignored.
     frozen_end: Option<u64>,
+    /// An export may lack the records that were logged before this time, although they are stored.
+    pub exported_from_ms: Option<i64>,
+    /// The duplicates in the period that an export has counted.
+    pub counted_duplicates: u64,
 }
 
 impl InstanceTally {
@@ -394,8 +398,9 @@ impl InstanceTally {
         }
 
         let mut unexplained = account.gaps.first();
-        if scope.removed_before_ms.is_some() && account.deleted > 0 && !period.is_all_time() {
-            // Kafka does not list what it has removed, so they may as well be lost.
+        let may_be_removed = scope.removed_before_ms.is_some() && !period.is_all_time();
+        if account.deleted > 0 && (may_be_removed || scope.store.is_export()) {
+            // Neither Kafka nor an export lists what it has removed, so they may as well be lost.
             profile.unchecked = account.deleted;
             unexplained = absent.first();
         }
@@ -431,7 +436,7 @@ impl InstanceTally {
             return Tail::Expired;
         }
         // A client with `watermarks.topic` writes to it as soon as it has delivered a record.
-        if scope.is_kafka && self.ends.kind.is_none() {
+        if scope.store.needs_watermark_topic() && self.ends.kind.is_none() {
             return Tail::Unreported;
         }
 
@@ -494,7 +499,7 @@ impl InstanceTally {
         absent: &[Range<u64>],
         scope: &Scope<'_>,
     ) -> Vec<Range<u64>> {
-        if let Some(time_ms) = scope.removed_before_ms {
+        if let Some(time_ms) = scope.removed_before_ms.max(self.exported_from_ms) {
             let is_early = |gap: &&Range<u64>| self.time_before(gap.start, scope.period) < time_ms;
             return absent.iter().take_while(is_early).cloned().collect();
         }
@@ -586,7 +591,7 @@ impl InstanceTally {
             instance,
             batches: if found > 0 { batches.max(1) } else { 0 },
             records: found.saturating_sub(reports),
-            duplicates: ranges::count_within(&self.repeated, numbers),
+            duplicates: ranges::count_within(&self.repeated, numbers) + self.counted_duplicates,
             lost: causes.values().sum(),
             causes: causes.into_iter().collect(),
             deleted,

@@ -46,6 +46,8 @@ pub(crate) mod counts;
 pub(crate) mod directories;
 mod downtime;
 mod ends;
+#[cfg(feature = "cli")]
+pub(crate) mod export;
 pub(crate) mod findings;
 pub(crate) mod grid;
 pub(crate) mod histories;
@@ -119,7 +121,7 @@ struct Scope<'a> {
     removed_before_ms: Option<i64>,
     /// Whether a receiver could not be read.
     is_partial: bool,
-    is_kafka: bool,
+    store: Store,
     /// The time before which Kafka may have removed ends and watermarks.
     ends_removed_before_ms: Option<i64>,
 }

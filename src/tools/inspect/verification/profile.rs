@@ -23,7 +23,7 @@ pub(crate) enum Tail {
     StillSilent,
     /// It may have ended or be silent, because Kafka has removed the watermarks of its time.
     Expired,
-    /// It logs to Kafka without `watermarks.topic`, so an idle or ended run would seem silent.
+    /// It has no `watermarks.topic`, so an idle or ended run would seem silent.
     Unreported,
 }
 
@@ -62,7 +62,7 @@ pub(crate) struct Profile {
     pub complete_until_ms: i64,
     /// Its first records that are missing or unchecked.
     pub first_gap: Option<GapStart>,
-    /// The number of absent records that Kafka may have removed, or an unread receiver may have.
+    /// The number of absent records that may have been removed, or be where nothing was read.
     pub unchecked: u64,
     /// The number of records from before the period whose loss was reported in it.
     pub lost_earlier: u64,

@@ -1,4 +1,4 @@
-//! What the verifier needs from directories, from Kafka, or from remote receivers.
+//! What the verifier needs from directories, Kafka, remote receivers or a log store.
 
 use std::ops::Range;
 
@@ -70,6 +70,10 @@ pub(crate) enum Store {
         partitions: u64,
         has_watermarks: bool,
     },
+    /// The documents of a log store.
+    Export {
+        has_watermarks: bool,
+    },
 }
 
 impl Store {
@@ -78,7 +82,28 @@ impl Store {
     }
 
     pub(crate) fn has_watermarks(self) -> bool {
-        !matches!(self, Self::Kafka { has_watermarks: false, .. })
+        match self {
+            Self::Directories | Self::Receivers { .. } => true,
+            Self::Kafka { has_watermarks, .. } | Self::Export { has_watermarks } => has_watermarks,
+        }
+    }
+
+    pub(crate) fn is_export(self) -> bool {
+        matches!(self, Self::Export { .. })
+    }
+
+    /// Returns whether a client sends watermarks only if it has `watermarks.topic`.
+    pub(crate) fn needs_watermark_topic(self) -> bool {
+        self.is_kafka() || self.is_export()
+    }
+
+    /// Returns how to call it in a sentence.
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            Self::Directories | Self::Receivers { .. } => "a receiver",
+            Self::Kafka { .. } => "Kafka",
+            Self::Export { .. } => "the store",
+        }
     }
 }
 

@@ -15,7 +15,9 @@ pub(crate) fn line(findings: &Findings) -> Option<String> {
     let mut parts = Vec::new();
     let prefix = match findings.verdict() {
         Verdict::Empty => return None,
-        Verdict::Complete if findings.is_kafka() => return Some(complete_in_kafka(findings)),
+        Verdict::Complete if findings.store.needs_watermark_topic() => {
+            return Some(complete_in_topics(findings));
+        }
         Verdict::Complete => return Some(complete(findings)),
         Verdict::Unknown => "UNKNOWN: records may be missing; ",
         Verdict::Lost => "",
@@ -56,7 +58,7 @@ pub(crate) fn line(findings: &Findings) -> Option<String> {
         parts.push(silence(findings));
     }
     if findings.totals.unreported_tails > 0 {
-        parts.push(unknown_tails(findings.totals.unreported_tails));
+        parts.push(unknown_tails(findings.totals.unreported_tails, findings));
     }
     if findings.totals.expired_tails > 0 {
         let runs = counted(findings.totals.expired_tails, "run");
@@ -67,6 +69,12 @@ pub(crate) fn line(findings: &Findings) -> Option<String> {
             "{} cannot be checked",
             counted(findings.totals.unchecked, "absent record")
         ));
+    }
+
+    if findings.store.is_export()
+        && let Some(until_ms) = findings.without_gap_until_ms()
+    {
+        parts.push(format!("no gap up to {}", UtcMillis(until_ms)));
     }
 
     Some(format!("{prefix}{}", parts.join("; ")))
@@ -80,12 +88,8 @@ pub(crate) fn scope(findings: &Findings) -> String {
 }
 
 /// Says which runs any verdict covers.
-pub(crate) fn coverage(findings: &Findings) -> &'static str {
-    if findings.is_kafka() {
-        "the runs that reached Kafka"
-    } else {
-        "the runs that reached a receiver"
-    }
+pub(crate) fn coverage(findings: &Findings) -> String {
+    format!("the runs that reached {}", findings.store.name())
 }
 
 pub(crate) fn outage(outage: &Outage) -> String {
@@ -155,9 +159,9 @@ fn complete(findings: &Findings) -> String {
     }
 }
 
-fn complete_in_kafka(findings: &Findings) -> String {
+fn complete_in_topics(findings: &Findings) -> String {
     let runs = counted(findings.account.instances.len() as u64, "run");
-    let scope = format!("in the {runs} that reached Kafka");
+    let scope = format!("in the {runs} that reached {}", findings.store.name());
     let until_ms = findings.covered_until_ms();
     let from_ms = findings.expired_ms.filter(|time_ms| *time_ms < findings.period.until_ms);
     let from = from_ms.map(|time_ms| format!(" from {}", UtcMillis(time_ms.min(until_ms))));
@@ -177,8 +181,11 @@ fn complete_in_kafka(findings: &Findings) -> String {
     format!("complete{from} up to {}: no gaps {scope}{limits}", UtcMillis(until_ms))
 }
 
-fn unknown_tails(count: u64) -> String {
+fn unknown_tails(count: u64, findings: &Findings) -> String {
     let runs = counted(count, "run");
+    if findings.store.is_export() {
+        return format!("the tail of {runs} cannot be known without watermarks");
+    }
     format!(
         "the tail of {runs} cannot be known in Kafka: set watermarks.topic for the clients and for \
          verify"
@@ -188,7 +195,7 @@ fn unknown_tails(count: u64) -> String {
 fn silence(findings: &Findings) -> String {
     let silent = findings.totals.silent();
     if !findings.store.has_watermarks() {
-        return unknown_tails(silent);
+        return unknown_tails(silent, findings);
     }
 
     let all = findings.account.instances.len() as u64;

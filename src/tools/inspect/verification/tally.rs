@@ -128,7 +128,7 @@ impl Tally {
         self.instances.contains_key(&instance)
     }
 
-    fn instance(&mut self, instance: InstanceId) -> Option<&mut InstanceTally> {
+    pub(super) fn instance(&mut self, instance: InstanceId) -> Option<&mut InstanceTally> {
         if instance.is_of_doctor() {
             None
         } else if self.is_frozen {
@@ -208,6 +208,15 @@ impl Tally {
         Ok(())
     }
 
+    pub(super) fn grid(&self) -> Grid {
+        self.grid
+    }
+
+    /// Adds to the amount of data that was read, for a source without batches.
+    pub(super) fn add_totals(&mut self, totals: Totals) {
+        self.totals.add(self.grid.period.since_ms, totals, &self.grid);
+    }
+
     /// Returns the spans of the batch that was added last.
     pub(super) fn spans(&self) -> &[Span] {
         &self.spans
@@ -271,17 +280,23 @@ impl Tally {
             return;
         }
         let header = report.headers().find(|(name, _)| *name == refused::HEADER_NAME.as_bytes());
-        let Some(refused) = header.and_then(|(_, value)| Refused::parse(value?)) else { return };
+        if let Some(refused) = header.and_then(|(_, value)| Refused::parse(value?)) {
+            self.add_refused(refused, (reporter, number), report.timestamp_ms);
+        }
+    }
 
+    /// Adds a total of refused calls, given the instance and the number of its report.
+    pub(super) fn add_refused(&mut self, refused: Refused, id: (InstanceId, u64), time_ms: i64) {
+        let (reporter, number) = id;
         self.instances.entry(reporter).or_default().refusal_reports.insert(number);
         let instance = refused.instance;
         let of = self.instances.entry(instance).or_default();
-        of.add_refused(refused, report.timestamp_ms, &self.grid);
+        of.add_refused(refused, time_ms, &self.grid);
         self.name_after(instance, reporter);
     }
 
     /// A client reports only the losses of its own name and host.
-    fn name_after(&mut self, instance: InstanceId, reporter: InstanceId) {
+    pub(super) fn name_after(&mut self, instance: InstanceId, reporter: InstanceId) {
         if instance != reporter
             && let [Some(of), Some(by)] = self.instances.get_disjoint_mut([&instance, &reporter])
             && of.name.is_empty()

@@ -220,8 +220,10 @@ impl<'a> Verifier<'a> {
 
     fn read_ends(&mut self) -> Result<(), SourceError> {
         let ends_ms = self.alive_ms().saturating_sub(ENDS_MARGIN_MS).min(self.silence_start_ms());
-        // Whole runs need old watermarks only for retention and outages, and in Kafka for names.
-        let counts_watermarks = !self.tally.period().is_all_time() || self.status.store.is_kafka();
+        // Whole runs need old watermarks only for retention and outages, and outside receivers for
+        // names.
+        let counts_watermarks =
+            !self.tally.period().is_all_time() || self.status.store.needs_watermark_topic();
         let recent_ms = self.extent.began_ms - SILENCE_MS_MAX;
 
         self.source.read_ends(ends_ms, &mut |end, relevance| {
@@ -317,7 +319,9 @@ impl<'a> Verifier<'a> {
         match self.status.store {
             Store::Directories => was_logged_earlier,
             Store::Receivers { .. } => was_logged_earlier || (is_dated_earlier && may_search),
-            Store::Kafka { .. } => (was_logged_earlier || is_dated_earlier) && may_search,
+            Store::Kafka { .. } | Store::Export { .. } => {
+                (was_logged_earlier || is_dated_earlier) && may_search
+            }
         }
     }
 
@@ -380,7 +384,7 @@ impl<'a> Verifier<'a> {
             expired,
             removed_before_ms: status.removed_before_ms.max(unlisted_ms),
             is_partial: status.is_partial(),
-            is_kafka: status.store.is_kafka(),
+            store: status.store,
             ends_removed_before_ms: status.ends_removed_before_ms.map(|it| it.min(due_ms)),
         };
         let (account, profiles) = tally.judge(&scope);

@@ -47,8 +47,10 @@ impl Entry {
     fn describe(&self) -> String {
         let count = self.loss.count();
         let cause = self.loss.cause.name();
-        let text =
-            format!("logdrive: the sidecar dropped {count} input records in total ({cause})");
+        let instance = self.loss.instance;
+        let text = format!(
+            "logdrive: the sidecar dropped {count} input records in total ({cause}) as {instance}"
+        );
         match self.file_bytes {
             0 => text,
             bytes => format!("{text}; that is an estimate for {bytes} unread bytes of files"),

@@ -202,6 +202,9 @@ impl BalancedRouter {
         }
 
         for key in keys {
+            if let Some(watermarks) = &mut cx.watermark_topic {
+                watermarks.add_log_topic(&key.topic);
+            }
             self.queue(&key);
         }
     }

@@ -26,6 +26,12 @@ const WHY_EXPIRED: &str = "The run may have ended or may hang, but Kafka has rem
     watermarks of that time. Keep watermarks.topic as long as the logs.";
 const WHY_UNCHECKED: &str = "Absent records may be much older than the period, if their run was \
     idle. An earlier --since finds them, unless retention has deleted them.";
+const WHY_NOT_EXPORTED: &str = "The store may have lost them, or the query or its retention may \
+    have left them out. Export each service and index of the run, from before --since on, or pass \
+    a later --since or --name.";
+const WHY_NO_MARKERS: &str = "No watermark of the run was found, so a loss after its last record \
+    leaves no gap. Set watermarks.topic for the client, and include that topic in the check.";
+const IF_RUNNING: &str = "To check a run that is still running, pass --until 1m.";
 const WHY_PAUSED: &str = "The sidecar was stopped, was behind or could not read a source, or a \
     file was truncated, or an OTLP request was too large. Start it if it is stopped; its log names \
     the files and requests.";
@@ -98,14 +104,16 @@ pub(super) fn service(name: &str) -> &str {
 
 fn kinds(of: &InstanceAccount, profile: &Profile, findings: &Findings) -> Vec<Kind> {
     // Without a period, a run without watermarks counts as silent, but needs other advice.
-    let has_watermarks = findings.store.has_watermarks();
+    let is_open_in_export = findings.store.is_export() && profile.ending == Ending::Unknown;
+    let has_watermarks =
+        if is_open_in_export { profile.has_watermarks } else { findings.store.has_watermarks() };
     let all = [
         (Kind::Missing, of.missing > 0),
         (Kind::Beyond, of.beyond > 0),
         (Kind::Lost, of.lost > 0 || profile.refused_total() > 0),
         (Kind::Silent, profile.is_silent() && has_watermarks),
         // In other stores, they are the fault of the receiver that cannot be read.
-        (Kind::Unchecked, profile.unchecked > 0 && findings.is_kafka()),
+        (Kind::Unchecked, profile.unchecked > 0 && findings.store.needs_watermark_topic()),
         (Kind::UnknownTail, profile.has_unknown_tail() || (profile.is_silent() && !has_watermarks)),
     ];
     all.into_iter().filter_map(|(kind, applies)| applies.then_some(kind)).collect()
@@ -119,6 +127,7 @@ fn describe(kind: Kind, name: &str, affected: &Affected<'_>, findings: &Findings
     let drain =
         format!("On {place}, run `logdrive spool {flag}`, and then `logdrive drain {flag}`.");
 
+    let is_export = findings.store.is_export();
     let (what, advice) = match kind {
         Kind::Missing => ("records missing", for_missing(drain, findings)),
         Kind::Beyond => ("more records than expected", vec!["Correct --expect.".to_owned()]),
@@ -129,6 +138,8 @@ fn describe(kind: Kind, name: &str, affected: &Affected<'_>, findings: &Findings
         Kind::Silent => ("silent", for_silence(runs, drain, findings)),
         Kind::Paused => ("sources unread", vec![WHY_PAUSED.to_owned()]),
         Kind::Killed => ("killed", vec![WHY_KILLED.to_owned()]),
+        Kind::Unchecked if is_export => ("records unchecked", vec![WHY_NOT_EXPORTED.to_owned()]),
+        Kind::UnknownTail if is_export => ("tail unknown", vec![WHY_NO_MARKERS.to_owned()]),
         Kind::Unchecked => ("records unchecked", vec![WHY_UNCHECKED.to_owned()]),
         Kind::UnknownTail => ("tail unknown", for_unknown_tails(runs)),
     };
@@ -144,7 +155,10 @@ fn for_missing(drain: String, findings: &Findings) -> Vec<String> {
         ));
     }
 
-    let elsewhere = if findings.is_kafka() {
+    let elsewhere = if findings.store.is_export() {
+        "The store may have lost or discarded them. Check that the query has no limit, and selects \
+         each service and index of the run. They may also be in flight, or wait in a spool."
+    } else if findings.is_kafka() {
         "They may be in a spool or in another topic, so pass the URL of each topic of the run."
     } else {
         "They may be in a spool or on another receiver, so pass each receiver, not a load balancer."
@@ -172,7 +186,7 @@ fn for_losses(runs: &[Run<'_>], findings: &Findings) -> Vec<String> {
     let mut advice = Vec::from_iter(reasons);
     let has_times = findings.store.has_watermarks() || findings.period.is_all_time();
     if !has_times && findings.totals.refused > 0 {
-        let text = "Kafka is not told when a call was refused, so the count includes the first \
+        let text = "Only watermarks say when a call was refused, so the count includes the first \
             report after the period.";
         advice.push(text.to_owned());
     }
@@ -187,6 +201,9 @@ fn for_silence(runs: &[Run<'_>], drain: String, findings: &Findings) -> Vec<Stri
     }
 
     let open = Vec::from_iter(runs.iter().filter(|(_, it)| it.ending == Ending::Unknown));
+    if !open.is_empty() && is_all_time && findings.store.is_export() {
+        advice.push(IF_RUNNING.to_owned());
+    }
     if !open.is_empty() {
         advice.push(WHY_SILENT.to_owned());
     }

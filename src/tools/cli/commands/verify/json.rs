@@ -21,7 +21,7 @@ pub(super) fn line(findings: &Findings) -> io::Result<String> {
 struct AccountJson<'a> {
     complete: bool,
     verdict: Verdict,
-    covers: &'static str,
+    covers: String,
     #[serde(flatten)]
     period: Option<PeriodJson>,
     downtimes: Vec<DowntimeJson>,

@@ -33,17 +33,22 @@ pub(super) fn text(findings: &Findings) -> Result<String, fmt::Error> {
     let mut out = String::new();
     let account = &findings.account;
     let Account { files, batches, records, bytes, .. } = account;
-    let sources = match &findings.store {
-        Store::Directories => (files, "file"),
+    let places = match &findings.store {
+        Store::Directories => vec![(files, "file"), (batches, "batch")],
         Store::Receivers { partitions } | Store::Kafka { partitions, .. } => {
-            (partitions, "partition")
+            vec![(partitions, "partition"), (batches, "batch")]
         }
+        Store::Export { .. } => Vec::new(),
     };
-    let totals = [sources, (batches, "batch"), (records, "record"), (bytes, "byte")];
-    writeln!(out, "{}", totals.map(|(count, noun)| counted(*count, noun)).join(", "))?;
+    let totals = places.into_iter().chain([(records, "record"), (bytes, "byte")]);
+    let totals = Vec::from_iter(totals.map(|(count, noun)| counted(*count, noun)));
+    writeln!(out, "{}", totals.join(", "))?;
 
     write_table(&mut out, &groups(findings), findings.period)?;
-    if account.foreign_batches > 0 {
+    if account.foreign_records > 0 && findings.store.is_export() {
+        let records = counted(account.foreign_records, "record");
+        writeln!(out, "\nother producers: {records} without an ID to verify")?;
+    } else if account.foreign_batches > 0 {
         let Account { foreign_batches, foreign_records, foreign_duplicates, .. } = account;
         writeln!(
             out,

@@ -1,0 +1,34 @@
+//! The message under which a watermark or an end is a document in a log store.
+//!
+//! ```text
+//! logdrive: marker TOPICS END
+//! ```
+//!
+//! `TOPICS` are those that the client logs to, separated by commas, or `*` if they are unknown.
+//! `END` is the text of an [`End`]. Everything is in the message, because every store keeps that.
+
+use std::fmt;
+
+use crate::primitives::end::End;
+
+const PREFIX: &str = "logdrive: marker ";
+const UNKNOWN_TOPICS: &str = "*";
+
+pub(crate) struct Marker<'a> {
+    pub topics: Option<&'a str>,
+    pub end: End,
+}
+
+impl<'a> Marker<'a> {
+    pub(crate) fn parse(message: &'a str) -> Option<Self> {
+        let (topics, end) = message.strip_prefix(PREFIX)?.split_once(' ')?;
+        let topics = (topics != UNKNOWN_TOPICS).then_some(topics);
+        Some(Self { topics, end: End::parse(end)? })
+    }
+}
+
+impl fmt::Display for Marker<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{PREFIX}{} {}", self.topics.unwrap_or(UNKNOWN_TOPICS), self.end)
+    }
+}

@@ -1,0 +1,167 @@
+//! Collects the records of an export by run, and passes them to the tally in order.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::mem;
+
+use crate::primitives::ids::InstanceId;
+use crate::record::line;
+use crate::tools::inspect::verification::export::document::Document;
+use crate::tools::inspect::verification::export::numbers::Numbers;
+use crate::tools::inspect::verification::export::report::Report;
+use crate::tools::inspect::verification::grid::Grid;
+use crate::tools::inspect::verification::span::Span;
+use crate::tools::inspect::verification::tally::Tally;
+use crate::tools::inspect::verification::{TOLERANCE_MS, earliest};
+
+#[derive(Default)]
+struct Run {
+    /// The service of its records, or empty if they have several, as those of a sidecar can.
+    service: Option<String>,
+    host: String,
+    /// The topics that its markers name.
+    topics: BTreeSet<String>,
+    /// The numbers that the tally has yet to get, by the start of their interval.
+    numbers: BTreeMap<i64, Numbers>,
+    oldest_ms: Option<i64>,
+    has_first_record: bool,
+}
+
+/// What is known about the part of the store that was exported.
+pub(super) struct Extent<'a> {
+    /// The export has all documents from this time on, and maybe earlier ones.
+    pub from_ms: Option<i64>,
+    /// A service that it is sure to cover.
+    pub name: Option<&'a str>,
+    pub has_topic: &'a dyn Fn(&str) -> bool,
+}
+
+#[derive(Default)]
+pub(super) struct Runs {
+    runs: HashMap<InstanceId, Run>,
+    /// The loss reports that the tally has yet to get, with the ID and the time of each.
+    reports: Vec<(Report, (InstanceId, u64), i64)>,
+}
+
+impl Runs {
+    pub(super) fn add_marker(&mut self, instance: InstanceId, topics: Option<&str>) {
+        let run = self.runs.entry(instance).or_default();
+        run.topics.extend(topics.into_iter().flat_map(|it| it.split(',')).map(str::to_owned));
+    }
+
+    pub(super) fn add_record(
+        &mut self,
+        document: &Document<'_>,
+        id: (InstanceId, u64),
+        time_ms: i64,
+        grid: &Grid,
+    ) {
+        let (instance, number) = id;
+        let run = self.runs.entry(instance).or_default();
+        run.numbers.entry(grid.interval_of(time_ms)).or_default().add(number, time_ms);
+        run.oldest_ms = earliest(run.oldest_ms, Some(time_ms));
+        run.has_first_record |= number == 0;
+        if run.host.is_empty() {
+            run.host = line::plain(document.host.as_bytes());
+        }
+
+        let message = document.own_message.as_deref();
+        if let Some(report) = message.and_then(|message| Report::parse(message, instance)) {
+            self.reports.push((report, id, time_ms));
+            return;
+        }
+        match &mut run.service {
+            None => run.service = Some(document.service.to_string()),
+            Some(service) if *service != document.service => service.clear(),
+            Some(_) => {}
+        }
+    }
+
+    /// Passes on what was added since the last call. The tally must have the markers.
+    pub(super) fn count(&mut self, tally: &mut Tally, extent: &Extent<'_>) {
+        for (instance, run) in &mut self.runs {
+            run.count(*instance, tally);
+        }
+        for (report, id, time_ms) in mem::take(&mut self.reports) {
+            count_report(report, id, time_ms, tally);
+        }
+
+        // Each service may have its own retention.
+        let mut oldest = HashMap::<String, i64>::new();
+        for (instance, run) in &self.runs {
+            if let Some((of, time_ms)) = tally.instance(*instance).zip(run.oldest_ms) {
+                let oldest_ms = oldest.entry(of.name.clone()).or_insert(time_ms);
+                *oldest_ms = time_ms.min(*oldest_ms);
+            }
+        }
+        for (instance, run) in &self.runs {
+            if let Some(of) = tally.instance(*instance) {
+                let oldest_ms = oldest.get(&of.name).copied();
+                of.exported_from_ms = Some(run.exported_from_ms(&of.name, oldest_ms, extent));
+            }
+        }
+    }
+}
+
+impl Run {
+    fn count(&mut self, instance: InstanceId, tally: &mut Tally) {
+        let grid = tally.grid();
+        let Some(of) = tally.instance(instance) else { return };
+        // Its markers have the client's name, which a record's service need not be.
+        if of.name.is_empty() {
+            of.name = line::plain(self.service.as_deref().unwrap_or_default().as_bytes());
+        }
+        if of.host.is_empty() {
+            of.host.clone_from(&self.host);
+        }
+
+        let mut spans = Vec::new();
+        for (interval_ms, numbers) in mem::take(&mut self.numbers) {
+            if grid.period.contains(interval_ms) {
+                of.counted_duplicates += numbers.duplicates;
+            }
+
+            let newest_ms = numbers.newest_ms;
+            for stretch in numbers.into_stretches().iter() {
+                let start = Span::new(instance, 0, stretch.first_ms, interval_ms);
+                let (records, last_ms) = (stretch.records.clone(), stretch.last_ms);
+                spans.push(Span { records, last_ms, newest_ms: last_ms, ..start });
+            }
+            if let Some(last) = spans.last_mut() {
+                last.newest_ms = newest_ms;
+            }
+        }
+
+        spans.sort_by_key(|span| span.records.start);
+        for span in &spans {
+            of.add_span(span, grid.now_ms, &grid);
+        }
+    }
+
+    /// Returns the time from which an absent record is absent from the store too. `oldest_ms` is
+    /// the time of the oldest exported record of the service with this `name`.
+    fn exported_from_ms(&self, name: &str, oldest_ms: Option<i64>, extent: &Extent<'_>) -> i64 {
+        let has_service = oldest_ms.is_some() || extent.name == Some(name);
+        if !has_service || !self.topics.iter().all(|topic| (extent.has_topic)(topic)) {
+            return i64::MAX;
+        }
+
+        // Threads do not number their records in the order of time, so a cut by time is ragged.
+        let margin_ms = if self.has_first_record { 0 } else { TOLERANCE_MS };
+        let found_ms = oldest_ms.map(|oldest_ms| oldest_ms.saturating_add(margin_ms));
+        earliest(found_ms, extent.from_ms).unwrap_or(i64::MAX)
+    }
+}
+
+fn count_report(report: Report, id: (InstanceId, u64), time_ms: i64, tally: &mut Tally) {
+    let grid = tally.grid();
+    match report {
+        Report::Refused(refused) => tally.add_refused(refused, id, time_ms),
+        Report::Lost { lost, records } => {
+            if let Some(of) = tally.instance(lost.instance) {
+                of.add_loss(lost.cause, records, time_ms, &grid);
+                of.add_total(lost, time_ms, &grid);
+            }
+            tally.name_after(lost.instance, id.0);
+        }
+    }
+}
