@@ -232,10 +232,10 @@ impl WatermarkTopic {
         Some(lane)
     }
 
-    /// Returns how many ends a request may have, given the limit for Kafka's protocol. An HTTP
+    /// Returns how many ends a request may have, given the limit for a broker. An HTTP
     /// connection takes one request at a time, so that must have all.
-    pub(super) fn request_ends_max(&self, in_kafka: usize) -> usize {
-        if self.is_partitioned() { in_kafka } else { UNTOLD_MAX }
+    pub(super) fn request_ends_max(&self, for_broker: usize) -> usize {
+        if self.is_partitioned() { for_broker } else { UNTOLD_MAX }
     }
 
     fn batch_of(&self, ends: &[End], time_ms: i64) -> Vec<u8> {

@@ -1,3 +1,5 @@
+//! Verifies simulated exports, whose true losses are known.
+
 use std::collections::BTreeSet;
 use std::time::Duration;
 
