@@ -303,6 +303,11 @@ pub trait Session: Send {
         false
     }
 
+    /// Returns whether such a request is unanswered.
+    fn is_posting_ends(&self) -> bool {
+        false
+    }
+
     /// Sends ends as documents. The response arrives as [`Event::EndsProduced`]. Returns false if
     /// the request cannot be sent.
     fn post_ends(&mut self, _ends: PostedEnds<'_>) -> bool {

@@ -118,6 +118,29 @@ fn a_forbidden_topic_for_watermarks_costs_no_record() {
 }
 
 #[test]
+fn a_successor_delivers_an_end_to_a_slow_store() {
+    let respond = |request: &str| {
+        if request.contains(" exact ") {
+            // Longer than a receiver gets for an end, and than a closing client waits.
+            std::thread::sleep(std::time::Duration::from_millis(2_500));
+        }
+        (200, String::new())
+    };
+    let (env, store) = (TestEnv::new(), Endpoint::start(respond));
+    let url = url(&env, &store, "");
+    log_orders(&url).close(wait::TIMEOUT).unwrap();
+    let [slot] = &env.slots(&env.spool_dir())[..] else { panic!("the end is not kept") };
+
+    let _successor = log_orders(&url);
+    let ends = || documents(&store).iter().filter(|it| it.contains(" exact ")).count();
+    wait::until("the store has the end again", || ends() == 2 && !slot.exists());
+    wait::until("a watermark follows", || {
+        documents(&store).last().is_some_and(|it| it.contains(" open 10 "))
+    });
+    assert_eq!(ends(), 2);
+}
+
+#[test]
 fn the_url_of_a_store_without_a_reader_points_to_its_export() {
     let output = logdrive(&["verify", "otlp://store.invalid/shop"]);
     assert_eq!(output.status.code(), Some(2));

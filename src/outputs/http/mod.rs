@@ -177,7 +177,9 @@ impl HttpSession {
         let redact = &|text: &str| self.head.redact(text);
         let reply = Reply { response, records: &records, redact };
         let refusal = self.head.refusal(&reply);
-        if refusal.is_some() || matches!(response.status, 401 | 403) {
+        let is_denied = refusal.is_some() || matches!(response.status, 401 | 403);
+        // A valid login may lack the right to write ends.
+        if is_denied && request.ends_deadline.is_none() {
             self.events.push_back(Event::Unauthenticated);
         }
 
@@ -260,6 +262,10 @@ impl Session for HttpSession {
 
     fn can_post_ends(&self) -> bool {
         self.request.is_none() && !self.is_closing
+    }
+
+    fn is_posting_ends(&self) -> bool {
+        self.poll_timeout().is_some()
     }
 
     fn post_ends(&mut self, ends: PostedEnds<'_>) -> bool {

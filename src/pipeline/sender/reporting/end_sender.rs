@@ -15,6 +15,7 @@ use crate::config::Settings;
 use crate::outputs::session::{Answer, Event, Routing};
 use crate::pipeline::losses::ends::{Ends, PeerSupport};
 use crate::pipeline::sender::context::SenderContext;
+use crate::pipeline::sender::reporting::watermark_topic::POST_TIME;
 use crate::pipeline::shared::mailbox::Mailbox;
 use crate::pipeline::shared::spool_handle::SpoolHandle;
 use crate::primitives::end::{End, EndKind};
@@ -191,10 +192,12 @@ impl EndSender {
 
         let may_tell =
             !has_unreported && !is_own_end_early(cx, ends.untold()) && cx.is_due(self.tell_at);
-        let is_unavailable = cx.watermark_topic.as_ref().is_some_and(|it| it.is_unavailable());
+        let is_unavailable =
+            cx.watermark_topic.as_ref().is_some_and(|it| it.is_unavailable(cx.now));
         ends.set_stuck(self.is_failing || is_unavailable || !may_tell);
 
         if may_tell && self.round.is_none() && can_send(cx) {
+            let is_posted = cx.watermark_topic.as_ref().is_some_and(|it| !it.is_partitioned());
             self.last_token += 1;
             self.round = Some(Round {
                 token: self.last_token,
@@ -202,7 +205,7 @@ impl EndSender {
                 asked: Vec::new(),
                 pending: Vec::new(),
                 is_stored: false,
-                until: cx.now.after(ROUND_TIME),
+                until: cx.now.after(if is_posted { POST_TIME } else { ROUND_TIME }),
             });
         }
         drop(ends);
@@ -215,7 +218,10 @@ impl EndSender {
     fn finish_round(&mut self, cx: &mut SenderContext, mailbox: &Mailbox) {
         let Some(round) = &mut self.round else { return };
         round.ask(cx);
-        round.pending.retain(|lane| cx.pool.session(*lane).is_some_and(|it| it.is_ready()));
+        round.pending.retain(|lane| {
+            let is_posting = cx.pool.session(*lane).is_some_and(|it| it.is_posting_ends());
+            is_posting || cx.pool.cluster(*lane).is_some()
+        });
 
         let awaits_others = cx.watermark_topic.is_none() && is_connecting(cx);
         let is_answered = round.pending.is_empty() && !awaits_others;
@@ -286,6 +292,7 @@ impl Round {
 /// Makes the state of `watermarks.topic` known, and has it find a leader if ends are waiting.
 fn maintain_topic(cx: &mut SenderContext, mailbox: &Mailbox) {
     let Some(topic) = &mut cx.watermark_topic else { return };
+    topic.check_post(&mut cx.pool, cx.now);
     if let Some(warning) = topic.take_warning() {
         if cx.settings.client.behaviour.prints_topic_warning {
             let _unless_blocked = stderr::write_within(

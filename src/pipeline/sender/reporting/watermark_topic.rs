@@ -13,11 +13,13 @@
 //! on it.
 //!
 //! An HTTP output gets each as a document whose message is a [`Marker`], on any idle connection.
+//! Records cannot use that connection meanwhile, so only one such request is in flight.
 
 use std::time::Duration;
 
 use crate::batch::plain::PlainBatch;
 use crate::config::Settings;
+use crate::outputs::api::Paths;
 use crate::outputs::session::{Answer, PostedEnds, RetryHint, Routing, Topic, TopicState};
 use crate::pipeline::losses::ends::PeerSupport;
 use crate::pipeline::sender::connections::hosts::broker_endpoint;
@@ -35,6 +37,12 @@ const LEADER_TIME: Duration = Duration::from_secs(5);
 /// After this many temporary errors in a row, the topic counts as unusable.
 const FAILURES_MAX: u32 = 4;
 
+/// How long an HTTP server may take to respond.
+pub(super) const POST_TIME: Duration = Duration::from_secs(10);
+/// The pause after an HTTP request without a response. It quadruples up to the maximum.
+const POST_PAUSE: Duration = Duration::from_secs(1);
+const POST_PAUSE_MAX: Duration = Duration::from_secs(300);
+
 struct LedPartition {
     index: i32,
     leader: EndpointId,
@@ -51,8 +59,10 @@ pub(crate) struct WatermarkTopic {
     turn: usize,
     /// Whether the metadata must be renewed before the next request.
     is_stale: bool,
-    /// When to look for another leader, if none is connected.
+    /// When to look for another leader, if none is connected, or to send the next HTTP request.
     search_at: Moment,
+    /// The lane of the unanswered HTTP request.
+    posted_on: Option<LaneId>,
     unanswered_since: Option<Moment>,
     failures: u32,
     has_stored: bool,
@@ -67,11 +77,12 @@ impl WatermarkTopic {
             name: settings.watermarks_topic()?.to_owned(),
             routing: settings.target.scheme.routing,
             // A relay does not know which of its producers uses which topic.
-            log_topics: (!is_relay).then(|| settings.topic.clone()),
+            log_topics: first_log_topics(settings).filter(|_| !is_relay),
             partitions: None,
             turn: seed as usize,
             is_stale: false,
             search_at: Moment(0),
+            posted_on: None,
             unanswered_since: None,
             failures: 0,
             has_stored: false,
@@ -85,7 +96,9 @@ impl WatermarkTopic {
         if let Some(topics) = &mut self.log_topics
             && !topics.split(',').any(|known| known == name)
         {
-            topics.push(',');
+            if !topics.is_empty() {
+                topics.push(',');
+            }
             topics.push_str(name);
         }
         self.log_topics.take_if(|topics| topics.len() > TOPICS_BYTES_MAX);
@@ -126,6 +139,7 @@ impl WatermarkTopic {
 
     pub(super) fn handle_answer(&mut self, answer: &Answer) {
         self.unanswered_since = None;
+        self.posted_on = None;
         let cause = answer.reason().unwrap_or("the server does not take its records");
         match answer {
             Answer::Delivered(_) => {
@@ -135,10 +149,7 @@ impl WatermarkTopic {
             Answer::Retriable(error) if error.hint == RetryHint::Denied => self.note_refusal(cause),
             Answer::Retriable(_) | Answer::Itemized(_) => {
                 self.try_another_leader();
-                self.failures = self.failures.saturating_add(1);
-                if self.failures >= FAILURES_MAX {
-                    self.note_refusal(cause);
-                }
+                self.note_failure(cause);
             }
             _ => self.note_refusal(cause),
         }
@@ -165,13 +176,32 @@ impl WatermarkTopic {
         self.warning.take()
     }
 
-    /// Returns whether the latest metadata shows no partition to write to.
-    pub(super) fn is_unavailable(&self) -> bool {
+    /// Notes if the connection of the HTTP request has closed without a response.
+    pub(super) fn check_post(&mut self, pool: &mut ConnectionPool, now: Moment) {
+        let is_lost =
+            |lane: &mut LaneId| !pool.session(*lane).is_some_and(|it| it.is_posting_ends());
+        if self.posted_on.take_if(is_lost).is_some() {
+            let pause = POST_PAUSE.saturating_mul(4_u32.saturating_pow(self.failures));
+            self.search_at = now.after(pause.min(POST_PAUSE_MAX));
+            self.note_failure("the server does not respond");
+        }
+    }
+
+    /// Returns whether the latest metadata shows no partition to write to, or HTTP requests pause
+    /// for longer than a closing client waits.
+    pub(super) fn is_unavailable(&self, now: Moment) -> bool {
+        if !self.is_partitioned() {
+            return self.search_at.since(now) > POST_PAUSE;
+        }
         self.partitions.as_ref().is_some_and(Vec::is_empty)
     }
 
     /// Looks for a leader that takes the waiting ends. Without one, returns when to call again.
     pub(super) fn search(&mut self, pool: &mut ConnectionPool, now: Moment) -> Option<Moment> {
+        if !self.is_partitioned() {
+            return (now < self.search_at).then_some(self.search_at);
+        }
+
         let is_silent = self.unanswered_since.is_some_and(|at| now.since(at) >= LEADER_TIME);
         if self.partitions.is_none() || (self.route(pool).is_some() && !is_silent) {
             return None;
@@ -181,7 +211,7 @@ impl WatermarkTopic {
         }
 
         self.try_another_leader();
-        let pause = if self.is_unavailable() { WATERMARK_INTERVAL } else { LEADER_TIME };
+        let pause = if self.is_unavailable(now) { WATERMARK_INTERVAL } else { LEADER_TIME };
         self.search_at = now.after(pause);
         Some(now)
     }
@@ -189,6 +219,9 @@ impl WatermarkTopic {
     /// Returns a partition that can be written now, after the lane of its leader.
     pub(super) fn route(&self, pool: &mut ConnectionPool) -> Option<(LaneId, i32)> {
         if !self.is_partitioned() {
+            if self.posted_on.is_some() || pool.now() < self.search_at {
+                return None;
+            }
             let mut lanes = pool.ids();
             let is_idle = |lane: &LaneId| pool.session(*lane).is_some_and(|it| it.can_post_ends());
             return Some((lanes.find(is_idle)?, 0));
@@ -220,7 +253,7 @@ impl WatermarkTopic {
             pool.cluster(lane)?.produce_ends(now, token, &self.name, partition, &batch)
         } else {
             let style = pool.settings.batch.document_style();
-            let deadline = now.after(pool.settings.acknowledgement_deadline());
+            let deadline = now.after(POST_TIME);
             let ends = PostedEnds { token, topic: &self.name, batch: &batch, style, deadline };
             pool.session(lane)?.post_ends(ends)
         };
@@ -228,6 +261,7 @@ impl WatermarkTopic {
             return None;
         }
 
+        self.posted_on = (!self.is_partitioned()).then_some(lane);
         self.unanswered_since.get_or_insert(now);
         Some(lane)
     }
@@ -239,7 +273,7 @@ impl WatermarkTopic {
     }
 
     fn batch_of(&self, ends: &[End], time_ms: i64) -> Vec<u8> {
-        let topics = self.log_topics.as_deref();
+        let topics = self.log_topics.as_deref().filter(|topics| !topics.is_empty());
         let mut batch = PlainBatch::default();
         for end in ends {
             let key = end.instance.to_string();
@@ -254,7 +288,7 @@ impl WatermarkTopic {
         batch.finish(0, ends.len() as i32, time_ms)
     }
 
-    fn is_partitioned(&self) -> bool {
+    pub(super) fn is_partitioned(&self) -> bool {
         self.routing == Routing::Partitions
     }
 
@@ -270,6 +304,13 @@ impl WatermarkTopic {
         self.unanswered_since = None;
     }
 
+    fn note_failure(&mut self, cause: &str) {
+        self.failures = self.failures.saturating_add(1);
+        if self.failures >= FAILURES_MAX {
+            self.note_refusal(cause);
+        }
+    }
+
     fn note_refusal(&mut self, cause: &str) {
         if self.has_refused {
             return;
@@ -281,4 +322,15 @@ impl WatermarkTopic {
             self.name
         ));
     }
+}
+
+/// Returns the list of topics before any record, or `None` if the server keeps all in one place.
+fn first_log_topics(settings: &Settings) -> Option<String> {
+    let Some(api) = settings.target.scheme.api else { return Some(settings.topic.clone()) };
+    let separates_topics = match api.paths {
+        Paths::Whole => settings.http.request.path.is_none(),
+        Paths::Base(_) => false,
+        Paths::BaseAndIndex(_) => true,
+    };
+    separates_topics.then(String::new)
 }

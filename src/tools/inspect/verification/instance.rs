@@ -100,6 +100,11 @@ impl InstanceTally {
         self.refusals.add_end(end, grid);
     }
 
+    /// Notes that it logs to the topics that are read, whatever its ends have said.
+    pub(super) fn include(&mut self) {
+        self.relevance = Relevance::TheseTopics;
+    }
+
     /// Adds records that were stored by `stored_ms`. Returns how many are not ignored.
     pub(super) fn add_span(&mut self, span: &Span, stored_ms: i64, grid: &Grid) -> u64 {
         let end = self.unless_frozen(span.records.end);

@@ -6,8 +6,8 @@
 //! is therefore *unchecked*, and not missing, in these cases:
 //!
 //! * It may be older than the export's oldest record of its service.
-//! * The export has only the markers of its service.
-//! * Its run also logs to an index that was not exported.
+//! * The export has only the markers of its service, or only one service of a sidecar.
+//! * Its run also logs to a topic that may not have been exported.
 //!
 //! `--since` and `--name` state that the export covers that time and that service.
 
@@ -69,7 +69,7 @@ pub(crate) trait Documents {
         false
     }
 
-    /// Returns the topics that are read, if they are known.
+    /// Returns the topics of which it reads all services, if they are known.
     fn topics(&self) -> Option<Vec<String>> {
         None
     }
@@ -77,13 +77,14 @@ pub(crate) trait Documents {
 
 pub(crate) struct Export<'a> {
     documents: Box<dyn Documents + 'a>,
-    name: Option<&'a str>,
-    found: Found,
+    found: Found<'a>,
     /// Whether the tally lacks some of what was found.
     has_uncounted: bool,
 }
 
-struct Found {
+struct Found<'a> {
+    /// The service that was asked for.
+    name: Option<&'a str>,
     grid: Grid,
     topics: Option<Vec<String>>,
     runs: Runs,
@@ -104,6 +105,7 @@ impl<'a> Export<'a> {
         now_ms: i64,
     ) -> Self {
         let found = Found {
+            name,
             grid: Grid::new(period, Motion::default(), now_ms),
             topics: documents.topics(),
             runs: Runs::default(),
@@ -113,7 +115,7 @@ impl<'a> Export<'a> {
             has_ids: false,
             has_records: false,
         };
-        Self { documents, name, found, has_uncounted: false }
+        Self { documents, found, has_uncounted: false }
     }
 
     fn read_documents(
@@ -133,7 +135,7 @@ impl<'a> Export<'a> {
     }
 }
 
-impl Found {
+impl Found<'_> {
     fn add(
         &mut self,
         document: &Document<'_>,
@@ -158,7 +160,7 @@ impl Found {
         self.has_ids |= document.id.is_some();
         match document.id {
             Some((instance, _)) if instance.is_of_doctor() => return Ok(()),
-            Some(id) => self.runs.add_record(document, id, time_ms, &self.grid),
+            Some(id) => self.runs.add_record(document, id, time_ms, &self.grid, self.name),
             None => {
                 self.uncounted.foreign_batches += 1;
                 self.uncounted.foreign_records += 1;
@@ -188,13 +190,9 @@ impl Found {
     }
 
     fn has_topic(&self, topic: &str) -> bool {
-        if let Some(topics) = &self.topics {
-            return topics.iter().any(|it| it == topic);
-        }
-
-        // Other stores keep all topics together.
         let topic = topic.to_ascii_lowercase();
-        self.indices.is_empty() || self.indices.iter().any(|index| is_index_of(index, &topic))
+        self.topics.iter().flatten().any(|it| it.eq_ignore_ascii_case(&topic))
+            || self.indices.iter().any(|index| is_index_of(index, &topic))
     }
 }
 
@@ -232,7 +230,8 @@ impl Source for Export<'_> {
         let from_ms = self.documents.covers_from_ms().map(|from_ms| from_ms.max(kept_ms));
         let mut runs = mem::take(&mut self.found.runs);
         let has_topic = &|topic: &str| self.found.has_topic(topic);
-        runs.count(tally, &Extent { from_ms, name: self.name, has_topic });
+        let has_all_services = self.found.topics.is_some();
+        runs.count(tally, &Extent { from_ms, name: self.found.name, has_all_services, has_topic });
         self.found.runs = runs;
 
         let totals = mem::take(&mut self.found.uncounted);

@@ -24,6 +24,10 @@ struct Run {
     numbers: BTreeMap<i64, Numbers>,
     oldest_ms: Option<i64>,
     has_first_record: bool,
+    /// Whether it has records of the service that was asked for.
+    has_wanted_service: bool,
+    /// Whether it has only those, although its client has another name, as a sidecar does.
+    may_have_other_services: bool,
 }
 
 /// What is known about the part of the store that was exported.
@@ -32,6 +36,7 @@ pub(super) struct Extent<'a> {
     pub from_ms: Option<i64>,
     /// A service that it is sure to cover.
     pub name: Option<&'a str>,
+    pub has_all_services: bool,
     pub has_topic: &'a dyn Fn(&str) -> bool,
 }
 
@@ -54,6 +59,7 @@ impl Runs {
         id: (InstanceId, u64),
         time_ms: i64,
         grid: &Grid,
+        wanted: Option<&str>,
     ) {
         let (instance, number) = id;
         let run = self.runs.entry(instance).or_default();
@@ -69,6 +75,8 @@ impl Runs {
             self.reports.push((report, id, time_ms));
             return;
         }
+
+        run.has_wanted_service |= wanted == Some(&document.service);
         match &mut run.service {
             None => run.service = Some(document.service.to_string()),
             Some(service) if *service != document.service => service.clear(),
@@ -79,34 +87,70 @@ impl Runs {
     /// Passes on what was added since the last call. The tally must have the markers.
     pub(super) fn count(&mut self, tally: &mut Tally, extent: &Extent<'_>) {
         for (instance, run) in &mut self.runs {
-            run.count(*instance, tally);
+            run.count(*instance, tally, extent.name);
         }
         for (report, id, time_ms) in mem::take(&mut self.reports) {
-            count_report(report, id, time_ms, tally);
+            self.count_report(report, id, time_ms, tally);
         }
 
         // Each service may have its own retention.
         let mut oldest = HashMap::<String, i64>::new();
+        // A run with one topic shows that this was read, even if through an alias.
+        let mut found_topics = BTreeSet::new();
         for (instance, run) in &self.runs {
             if let Some((of, time_ms)) = tally.instance(*instance).zip(run.oldest_ms) {
                 let oldest_ms = oldest.entry(of.name.clone()).or_insert(time_ms);
                 *oldest_ms = time_ms.min(*oldest_ms);
+                found_topics.extend(run.topics.iter().filter(|_| run.topics.len() == 1));
             }
         }
+
+        let is_read = |topic: &String| found_topics.contains(topic) || (extent.has_topic)(topic);
         for (instance, run) in &self.runs {
-            if let Some(of) = tally.instance(*instance) {
-                let oldest_ms = oldest.get(&of.name).copied();
-                of.exported_from_ms = Some(run.exported_from_ms(&of.name, oldest_ms, extent));
+            let Some(of) = tally.instance(*instance) else { continue };
+            if run.topics.iter().any(is_read) {
+                of.include();
             }
+
+            let oldest_ms = oldest.get(&of.name).copied();
+            let has_service =
+                extent.has_all_services || oldest_ms.is_some() || extent.name == Some(&of.name);
+            let may_lack_services = run.may_have_other_services && !extent.has_all_services;
+            let is_covered = has_service && !may_lack_services && run.topics.iter().all(is_read);
+            let from_ms = run.exported_from_ms(oldest_ms, extent).filter(|_| is_covered);
+            of.exported_from_ms = Some(from_ms.unwrap_or(i64::MAX));
         }
+    }
+
+    fn count_report(&self, report: Report, id: (InstanceId, u64), time_ms: i64, tally: &mut Tally) {
+        let (lost, records) = match report {
+            Report::Refused(refused) => return tally.add_refused(refused, id, time_ms),
+            Report::Lost { lost, records } => (lost, records),
+        };
+
+        let grid = tally.grid();
+        if let Some(of) = tally.instance(lost.instance) {
+            // The other records of a run that is only mentioned may be anywhere.
+            if !self.runs.contains_key(&lost.instance) && !records.is_empty() {
+                of.exported_from_ms = Some(i64::MAX);
+            }
+            of.add_loss(lost.cause, records, time_ms, &grid);
+            of.add_total(lost, time_ms, &grid);
+        }
+        tally.name_after(lost.instance, id.0);
     }
 }
 
 impl Run {
-    fn count(&mut self, instance: InstanceId, tally: &mut Tally) {
+    fn count(&mut self, instance: InstanceId, tally: &mut Tally, wanted: Option<&str>) {
         let grid = tally.grid();
         let Some(of) = tally.instance(instance) else { return };
         // Its markers have the client's name, which a record's service need not be.
+        if let Some(wanted) = wanted.filter(|it| self.has_wanted_service && *it != of.name) {
+            self.may_have_other_services =
+                !of.name.is_empty() && self.service.as_deref() == Some(wanted);
+            wanted.clone_into(&mut of.name);
+        }
         if of.name.is_empty() {
             of.name = line::plain(self.service.as_deref().unwrap_or_default().as_bytes());
         }
@@ -138,30 +182,11 @@ impl Run {
     }
 
     /// Returns the time from which an absent record is absent from the store too. `oldest_ms` is
-    /// the time of the oldest exported record of the service with this `name`.
-    fn exported_from_ms(&self, name: &str, oldest_ms: Option<i64>, extent: &Extent<'_>) -> i64 {
-        let has_service = oldest_ms.is_some() || extent.name == Some(name);
-        if !has_service || !self.topics.iter().all(|topic| (extent.has_topic)(topic)) {
-            return i64::MAX;
-        }
-
+    /// the time of the oldest exported record of its service.
+    fn exported_from_ms(&self, oldest_ms: Option<i64>, extent: &Extent<'_>) -> Option<i64> {
         // Threads do not number their records in the order of time, so a cut by time is ragged.
         let margin_ms = if self.has_first_record { 0 } else { TOLERANCE_MS };
         let found_ms = oldest_ms.map(|oldest_ms| oldest_ms.saturating_add(margin_ms));
-        earliest(found_ms, extent.from_ms).unwrap_or(i64::MAX)
-    }
-}
-
-fn count_report(report: Report, id: (InstanceId, u64), time_ms: i64, tally: &mut Tally) {
-    let grid = tally.grid();
-    match report {
-        Report::Refused(refused) => tally.add_refused(refused, id, time_ms),
-        Report::Lost { lost, records } => {
-            if let Some(of) = tally.instance(lost.instance) {
-                of.add_loss(lost.cause, records, time_ms, &grid);
-                of.add_total(lost, time_ms, &grid);
-            }
-            tally.name_after(lost.instance, id.0);
-        }
+        earliest(found_ms, extent.from_ms)
     }
 }

@@ -260,6 +260,22 @@ fn a_gap_is_unchecked_if_its_run_also_logs_to_another_index() {
 }
 
 #[test]
+fn a_gap_well_after_the_start_of_the_export_is_missing() {
+    let findings = whole(&without(&without(&SHOP.all(), SHOP, 0..20), SHOP, 50..60));
+    assert_eq!((findings.account.missing(), findings.totals.unchecked), (10, 20));
+}
+
+#[test]
+fn one_service_of_a_sidecar_is_neither_a_loss_nor_complete() {
+    let agent = Run { name: "agent", ..CART };
+    let of_shop = Run { name: "shop", ..agent }.records();
+    let documents = [SHOP.all(), agent.markers(), without(&of_shop, agent, 50..100)].concat();
+
+    let findings = verify(&documents, Period::ALL_TIME, Some("shop"));
+    assert_eq!((findings.verdict(), findings.totals.unchecked), (Verdict::Unknown, 50));
+}
+
+#[test]
 fn reports_explain_their_own_records_and_no_others() {
     let id = SHOP.instance;
     for (report, lost, missing, refused) in [
