@@ -35,6 +35,15 @@ impl Known {
         [self.otel, self.ecs].into_iter().chain(self.aliases.iter().copied())
     }
 
+    /// Returns whether the attribute can have this name. Tracing libraries spell their IDs in many
+    /// ways, so in those names, case and punctuation do not matter.
+    pub(crate) fn has_name(&self, name: &[u8]) -> bool {
+        match self.role {
+            Role::TraceId | Role::SpanId => is_id_among(name, self.aliases),
+            _ => self.names().any(|own| own.as_bytes() == name),
+        }
+    }
+
     /// Returns the names that an application may have given to the attribute, and which no format
     /// writes.
     #[cfg(feature = "cli")]
@@ -74,12 +83,15 @@ impl FullNames {
 /// other things. In a record, they are ordinary attribute names unless `aliases=true`.
 const AMBIGUOUS: [&[u8]; 3] = [b"target", b"service", b"host"];
 
+const TRACE_ID: Known = known(Role::TraceId, "trace_id", "trace.id", &["traceId", "otelTraceID"]);
+const SPAN_ID: Known = known(Role::SpanId, "span_id", "span.id", &["spanId", "otelSpanID"]);
+
 pub(crate) const KNOWN: &[Known] = &[
     known(Role::Scope, "otel.scope.name", "log.logger", &["logger", "target"]),
     known(Role::Service, "service.name", "service.name", &["service"]),
     known(Role::Host, "host.name", "host.name", &["host"]),
-    known(Role::TraceId, "trace_id", "trace.id", &["traceId", "otelTraceID"]),
-    known(Role::SpanId, "span_id", "span.id", &["spanId", "otelSpanID"]),
+    TRACE_ID,
+    SPAN_ID,
     known(Role::String, "thread.name", "process.thread.name", &["thread"]),
     known(Role::Integer, "thread.id", "process.thread.id", &[]),
     known(Role::Integer, "process.pid", "process.pid", &[]),
@@ -141,7 +153,36 @@ pub(crate) fn resolve(name: &[u8], accepts_ambiguous: bool) -> Option<&'static K
     if !accepts_ambiguous && AMBIGUOUS.contains(&name) {
         return None;
     }
-    KNOWN.iter().find(|known| known.names().any(|own| own.as_bytes() == name))
+    KNOWN.iter().find(|known| known.has_name(name))
+}
+
+/// Returns whether an attribute of this name holds a trace ID, such as `trace_id` or `traceID`.
+#[inline]
+pub fn is_trace_id(name: &[u8]) -> bool {
+    is_id_among(name, TRACE_ID.aliases)
+}
+
+/// Returns whether an attribute of this name holds a span ID, such as `span_id` or `SpanId`.
+#[inline]
+pub fn is_span_id(name: &[u8]) -> bool {
+    is_id_among(name, SPAN_ID.aliases)
+}
+
+/// Returns whether `name` is one of `ids`, apart from case and punctuation. Each of those consists
+/// of letters, and ends with `id`.
+#[inline]
+pub(super) fn is_id_among(name: &[u8], ids: &[&str]) -> bool {
+    let letters = name.iter().filter(|byte| !byte.is_ascii_punctuation());
+    let letters = letters.map(u8::to_ascii_lowercase);
+    let is_equal = |id: &&str| letters.clone().eq(id.bytes().map(|it| it.to_ascii_lowercase()));
+
+    ends_with_id(name) && ids.iter().any(is_equal)
+}
+
+/// A quick test that rules out most names.
+#[inline]
+pub(super) fn ends_with_id(name: &[u8]) -> bool {
+    name.last_chunk::<2>().is_some_and(|end| end.eq_ignore_ascii_case(b"id"))
 }
 
 /// Converts an integer, or a string of decimal digits, to an `i64`. Returns `None` for any other
@@ -154,5 +195,27 @@ pub(crate) fn integer(value: Value<'_>) -> Option<i64> {
         Value::Unsigned(number) => number.try_into().ok(),
         Value::String(digits) => str::from_utf8(digits).ok()?.parse().ok(),
         _ => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn role(name: &str) -> Option<Role> {
+        resolve(name.as_bytes(), true).map(|known| known.role)
+    }
+
+    #[test]
+    fn only_the_names_of_trace_and_span_ids_ignore_case_and_punctuation() {
+        for name in ["trace_id", "trace.id", "traceID", "TraceId", "TRACE-ID", "otel_trace_id"] {
+            assert_eq!(role(name), Some(Role::TraceId), "{name}");
+        }
+        for name in ["span_id", "span.id", "spanID", "SpanId", "otelSpanID"] {
+            assert_eq!(role(name), Some(Role::SpanId), "{name}");
+        }
+        for name in ["parent_span_id", "trace", "trace_id2", "étrace_id", "Logger", "thread_id"] {
+            assert_eq!(role(name), None, "{name}");
+        }
     }
 }

@@ -5,12 +5,12 @@
 //! stands in for the request. An adapter's exact number comes before all of these, because a caller
 //! may choose the IDs, and repeat them.
 
+use crate::record::alias;
 use crate::record::site::label;
 use crate::record::tag::Tag;
 use crate::record::value::{Fields, Value};
 
-/// The names of the IDs, in lower case and without punctuation.
-const TRACE_NAMES: [&str; 2] = ["traceid", "oteltraceid"];
+/// The names of request IDs, in lower case and without punctuation.
 const REQUEST_NAMES: [&str; 6] =
     ["requestid", "reqid", "xrequestid", "httprequestid", "correlationid", "xcorrelationid"];
 /// The attributes with which adapters name the thread of a call. A name may not be unique.
@@ -51,7 +51,7 @@ impl Ids {
             _ => {}
         }
 
-        if !name.last_chunk::<2>().is_some_and(|end| end.eq_ignore_ascii_case(b"id")) {
+        if !alias::ends_with_id(name) {
             return;
         }
         with_text(value, |text| {
@@ -60,9 +60,9 @@ impl Ids {
             }
 
             let is_zero = text.iter().all(|digit| *digit == b'0');
-            if self.trace == 0 && !is_zero && is_among(name, &TRACE_NAMES) {
+            if self.trace == 0 && !is_zero && alias::is_trace_id(name) {
                 self.trace = label::hash(0, text);
-            } else if self.request == 0 && is_among(name, &REQUEST_NAMES) {
+            } else if self.request == 0 && alias::is_id_among(name, &REQUEST_NAMES) {
                 self.request = label::hash(0, text);
             }
         });
@@ -182,11 +182,6 @@ impl Request {
         };
         self.scope[0] != 0 && self.scope.iter().take_while(|hash| **hash != 0).all(has_field)
     }
-}
-
-fn is_among(name: &[u8], known: &[&str]) -> bool {
-    let letters = name.iter().filter(|byte| byte.is_ascii_alphanumeric());
-    known.iter().any(|known| letters.clone().map(u8::to_ascii_lowercase).eq(known.bytes()))
 }
 
 fn hash_value(value: Value<'_>) -> u64 {

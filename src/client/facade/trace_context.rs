@@ -11,6 +11,9 @@ use opentelemetry::Context;
 use opentelemetry::trace::TraceContextExt;
 
 use crate::client::facade::scratch::Scratch;
+use crate::record::alias;
+use crate::record::json::hexadecimal_id;
+use crate::record::value::Value;
 
 thread_local! {
     /// `None` until the thread's first record. It has no destructor, so it is always accessible.
@@ -43,7 +46,7 @@ fn has_context() -> bool {
     is_watched
 }
 
-/// Adds `trace_id` and `span_id` from the thread's current context.
+/// Adds `trace_id` and `span_id` from the thread's current context, unless the record has its own.
 ///
 /// tracing-opentelemetry activates a span's context when the span is entered. Asking that layer
 /// instead would start the span, after which its parent can no longer be set.
@@ -55,13 +58,27 @@ pub(super) fn add_ids(scratch: &mut Scratch) {
     Context::map_current(|context| {
         let span = context.span();
         let ids = span.span_context();
-        if ids.is_valid() && !scratch.has("trace_id") {
-            scratch.add("trace_id", format_args!("{:032x}", ids.trace_id()));
-            if !scratch.has("span_id") {
-                scratch.add("span_id", format_args!("{:016x}", ids.span_id()));
+        if !ids.is_valid() {
+            return;
+        }
+
+        let mut has_span_id = false;
+        for (name, _) in scratch.attributes.fields().pairs() {
+            if alias::is_trace_id(name) {
+                return;
             }
+            has_span_id |= alias::is_span_id(name);
+        }
+
+        add_id(scratch, "trace_id", &ids.trace_id().to_bytes());
+        if !has_span_id {
+            add_id(scratch, "span_id", &ids.span_id().to_bytes());
         }
     });
+}
+
+fn add_id(scratch: &mut Scratch, name: &str, id: &[u8]) {
+    scratch.add_scalar(name, Value::String(hexadecimal_id(id, &mut [[0; 2]; _])));
 }
 
 #[cfg(test)]

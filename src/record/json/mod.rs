@@ -18,8 +18,12 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 
 pub(crate) use document::{Encoder, Flat};
+#[cfg(feature = "cli")]
+pub(crate) use schema::EXCEPTION;
 pub(crate) use schema::{Schema, Style};
-pub(crate) use string::{last_word, plain_prefix, read_escape, write_hexadecimal, write_string};
+pub(crate) use string::{
+    hexadecimal_id, last_word, plain_prefix, read_escape, write_hexadecimal, write_string,
+};
 pub(crate) use time::TimeText;
 pub(crate) use unique_names::UniqueNames;
 

@@ -7,7 +7,7 @@ use crate::record::alias::{KNOWN, Known};
 pub(super) const FLAT_NAME: &str = "attributes_json";
 /// The attributes that describe an exception. A JSON document groups them in one nested object,
 /// which is called `error` in ECS and `exception` in OpenTelemetry's format.
-pub(super) const EXCEPTION: [&str; 3] =
+pub(crate) const EXCEPTION: [&str; 3] =
     ["exception.type", "exception.message", "exception.stacktrace"];
 
 /// The layout of a record as a JSON document: the names and types of its built-in fields.

@@ -41,7 +41,21 @@ fn write_escaped(out: &mut Vec<u8>, mut text: &[u8]) {
 }
 
 pub(crate) fn write_hexadecimal(out: &mut Vec<u8>, bytes: &[u8]) {
-    out.extend(bytes.iter().flat_map(|byte| [byte >> 4, byte & 15]).map(|it| HEX[usize::from(it)]));
+    out.extend(bytes.iter().flat_map(|byte| hexadecimal(*byte)));
+}
+
+/// Writes the digits of a trace or span ID to `buffer`, and returns them.
+#[inline]
+pub(crate) fn hexadecimal_id<'a>(id: &[u8], buffer: &'a mut [[u8; 2]; 16]) -> &'a [u8] {
+    for (digits, byte) in buffer.iter_mut().zip(id) {
+        *digits = hexadecimal(*byte);
+    }
+    buffer[..id.len()].as_flattened()
+}
+
+#[inline]
+fn hexadecimal(byte: u8) -> [u8; 2] {
+    [byte >> 4, byte & 15].map(|nibble| HEX[usize::from(nibble)])
 }
 
 /// Decodes the escape at the start of `raw`, and returns its length too. A lone surrogate becomes

@@ -10,6 +10,7 @@ pub use crate::client::logger::context::scoped::Scoped;
 use crate::client::to_value::{ToValue, ValueWriter};
 use crate::primitives::names::is_reserved;
 use crate::record::context::ContextBuf;
+use crate::record::json::hexadecimal_id;
 use crate::record::value::{Fields, FieldsBuf, Value};
 use crate::ring::registry::scope;
 
@@ -76,16 +77,9 @@ impl Context {
         let mut fields = FieldsBuf::default();
         for (name, id) in [("trace_id", &trace_id[..]), ("span_id", &span_id)] {
             let is_valid = id.iter().any(|byte| *byte != 0);
-            if !is_valid {
-                continue;
+            if is_valid {
+                fields.push(name, Value::String(hexadecimal_id(id, &mut [[0; 2]; _])));
             }
-
-            let nibbles = id.iter().flat_map(|byte| [byte >> 4, byte & 15]);
-            let mut digits = [0; 32];
-            for (digit, nibble) in digits.iter_mut().zip(nibbles) {
-                *digit = b"0123456789abcdef"[usize::from(nibble)];
-            }
-            fields.push(name, Value::String(&digits[..2 * id.len()]));
         }
         self.with_fields(fields.fields())
     }

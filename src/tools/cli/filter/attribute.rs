@@ -1,8 +1,10 @@
 //! The condition of one `--where NAME=VALUE`.
 
+use memchr::memchr_iter;
+
 use crate::Severity;
 use crate::batch::origin::Origin;
-use crate::record::alias::{self, Role};
+use crate::record::alias::{self, Known, Role};
 use crate::record::json::Schema;
 use crate::record::text::Text;
 use crate::record::value::{Fields, FieldsBuf, Value};
@@ -16,6 +18,8 @@ const SCOPE_NAME: &str = "scope";
 pub(super) struct Attribute {
     /// The names that the attribute can have in any format.
     names: Vec<String>,
+    /// Set for a trace or span ID, whose names have too many spellings for `names`.
+    id: Option<&'static Known>,
     /// Whether it is the host name, which a record without it takes from its origin.
     is_host: bool,
     /// Whether it has the name of the message in some format.
@@ -31,7 +35,7 @@ impl Attribute {
     pub(super) fn new(name: &str, value: &str) -> Self {
         let usual = if name == SCOPE_NAME { "logger" } else { name };
         let known = alias::resolve(usual.as_bytes(), true);
-        let aliases = known.into_iter().flat_map(alias::Known::names);
+        let aliases = known.into_iter().flat_map(Known::names);
         let exceptions = Schema::exception_names().filter(|names| names.contains(&name)).flatten();
         let mut names: Vec<String> = aliases.chain(exceptions).map(str::to_owned).collect();
 
@@ -52,7 +56,8 @@ impl Attribute {
         let mut json = FieldsBuf::unbounded();
         let _is_json = json.push_json("", value.as_bytes());
         let is_host = known.is_some_and(|known| known.role == Role::Host);
-        Self { names, is_host, is_message, severity, value: value.to_owned(), json }
+        let id = known.filter(|known| matches!(known.role, Role::TraceId | Role::SpanId));
+        Self { names, id, is_host, is_message, severity, value: value.to_owned(), json }
     }
 
     /// Returns text that every matching record contains, perhaps with JSON's escapes.
@@ -73,12 +78,28 @@ impl Attribute {
             || (self.severity.is_some() && self.severity == severity)
     }
 
+    /// Returns whether the attribute is a trace or span ID that `message` shows as `name=value`, as
+    /// a framework's pattern does.
+    pub(super) fn is_shown_in(&self, message: &[u8]) -> bool {
+        let Some(id) = self.id else { return false };
+        let ends_name = |byte: &u8| !byte.is_ascii_alphanumeric() && !b"_.-".contains(byte);
+
+        memchr_iter(b'=', message).any(|at| {
+            let name = message[..at].rsplit(ends_name).next().unwrap_or_default();
+            let rest = message[at + 1..].strip_prefix(self.value.as_bytes());
+            let is_whole = |rest: &[u8]| !rest.first().is_some_and(u8::is_ascii_alphanumeric);
+            rest.is_some_and(is_whole) && id.has_name(name)
+        })
+    }
+
     /// Returns whether a record with these `fields` from `origin` has the attribute.
     pub(super) fn is_in(&self, fields: Fields<'_>, origin: Option<Origin<'_>>) -> bool {
         let has = |test: &dyn Fn(Value<'_>) -> bool| {
             self.names.iter().any(|name| any_at(fields, name.as_bytes(), test))
         };
-        if has(&|value| self.equals(value)) {
+        let is_id = |name| self.id.is_some_and(|id| id.has_name(name));
+        let has_id = || fields.into_iter().any(|(name, value)| is_id(name) && self.equals(value));
+        if has(&|value| self.equals(value)) || has_id() {
             return true;
         }
 

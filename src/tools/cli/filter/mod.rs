@@ -262,7 +262,9 @@ impl Matcher {
 
         let severity = severity(record);
         attributes.iter().chain(own_host).all(|attribute| {
-            attribute.is_built_in(message, severity) || attribute.is_in(fields.fields(), origin)
+            attribute.is_built_in(message, severity)
+                || attribute.is_in(fields.fields(), origin)
+                || attribute.is_shown_in(message)
         })
     }
 }

@@ -21,11 +21,12 @@ fn only_events_of_a_traced_span_have_its_ids() {
         tracing::info!("inside");
         tracing::info!(parent: &span, "explicit");
         tracing::info!(parent: None, "root");
+        tracing::info!(traceID = "own", "with an ID of its own");
     });
     tracing::info!("outside");
 
     let records = client.logged();
     let ids = records.iter().map(|it| it.attribute("trace_id").zip(it.attribute("span_id")));
     let traced = Some(("00000000000000000000000000000abc", "0000000000000def"));
-    assert_eq!(ids.collect::<Vec<_>>(), [None, traced, traced, None, None]);
+    assert_eq!(ids.collect::<Vec<_>>(), [None, traced, traced, None, None, None]);
 }

@@ -143,7 +143,8 @@ fn push_fields(text: &mut Vec<u8>, fields: Fields<'_>) {
                 push_line(text, string);
                 push_pair(text, name, string);
                 // A JSON format renames these, as in `log.logger` for `logger`.
-                let renamed = alias::resolve(name, false);
+                let is_listed = |known: &&Known| known.names().any(|it| it.as_bytes() == name);
+                let renamed = alias::resolve(name, false).filter(is_listed);
                 for other in renamed.into_iter().flat_map(Known::given_names) {
                     push_pair(text, other.as_bytes(), string);
                 }
