@@ -6,9 +6,9 @@ use crate::record::redact::{Detectors, OwnCredentials};
 
 /// Removes the default detector where it does not apply, and compiles the rules.
 pub(super) fn resolve(settings: &mut Settings) {
-    let Settings { batch, client, local, .. } = settings;
+    let is_server = settings.is_server();
+    let Settings { batch, client, .. } = settings;
 
-    let is_server = local.place.is_none() && !client.is_in_memory;
     let has_default = is_server && client.behaviour.detects_secrets;
     if !has_default && !batch.is_redact_detect_set.0 {
         batch.redact_detect.0 = Detectors::NONE;

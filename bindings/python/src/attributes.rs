@@ -1,7 +1,7 @@
 //! Collects the attributes of one record.
 
-use logdrive_core::internals::record::push_line;
 use logdrive_core::internals::record::value::{Fields, FieldsBuf, Value};
+use logdrive_core::internals::record::{is_trace_id, push_line};
 use logdrive_core::internals::sys::backport;
 use pyo3::exceptions::PyValueError;
 use pyo3::prelude::*;
@@ -21,8 +21,6 @@ pub(crate) struct Attributes<'a> {
     fields: &'a mut FieldsBuf,
     defects: &'a mut Defects,
     sends_types: bool,
-    /// Whether the application has supplied the trace context itself.
-    has_trace: bool,
 }
 
 impl<'a> Attributes<'a> {
@@ -32,7 +30,7 @@ impl<'a> Attributes<'a> {
         defects: &'a mut Defects,
         sends_types: bool,
     ) -> Self {
-        Self { fields, defects, sends_types, has_trace: false }
+        Self { fields, defects, sends_types }
     }
 
     #[inline]
@@ -123,18 +121,18 @@ impl<'a> Attributes<'a> {
         if name.starts_with(RESERVED_PREFIX) || name.len() > NAME_BYTES_MAX {
             return self.put_renamed(name, value);
         }
-        if !self.sends_types {
-            return values::push_untyped(self.fields, self.defects, name, value);
-        }
-
-        self.has_trace |= matches!(name, b"trace_id" | b"traceId" | b"trace.id" | b"otelTraceID");
         // OpenTelemetry's `LoggingInstrumentor` sets "0" outside a span.
         if matches!(name, b"otelTraceID" | b"otelSpanID")
             && value.cast::<PyString>().is_ok_and(|id| id == "0")
         {
             return Ok(());
         }
-        values::push_typed(self.fields, self.defects, name, value)
+
+        if self.sends_types {
+            values::push_typed(self.fields, self.defects, name, value)
+        } else {
+            values::push_untyped(self.fields, self.defects, name, value)
+        }
     }
 
     /// Gives files and streams exactly `line` for the record with this `message`.
@@ -145,7 +143,7 @@ impl<'a> Attributes<'a> {
     /// Adds `trace_id` and `span_id` from `ids`, a `TRACE-SPAN` string from [`crate::trace`]. Does
     /// nothing if the application has already supplied a trace ID.
     pub(crate) fn put_span(&mut self, ids: &Bound<'_, PyAny>) {
-        if self.has_trace {
+        if self.fields().any(|(name, _)| is_trace_id(name)) {
             return;
         }
 

@@ -70,7 +70,7 @@ pub(crate) fn send<'py>(
         {
             attributes.put(b"template", template)?;
         }
-        if options.sends_types
+        if options.sends_trace_ids
             && let Some(span) = trace::current(py)?
         {
             attributes.put_span(&span);

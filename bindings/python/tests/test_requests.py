@@ -16,9 +16,13 @@ from typing import Any
 
 import pytest
 from conftest import Programs, wait_until
+from opentelemetry import trace
+from opentelemetry.instrumentation.asgi import OpenTelemetryMiddleware
 
 import logdrive
 from logdrive import _creation
+
+TRACE_ID = 0xABC
 
 log = logging.getLogger("requests_of_a_server")
 
@@ -68,6 +72,46 @@ def test_an_asgi_request_ships_its_own_records(client: logdrive.Client, kind: st
     asyncio.run(main())
     expected = ["bad begins", "bad in a thread", *["failed"] * (server_logs != "nothing")]
     assert shipped(client) == [(text, "id-bad") for text in expected]
+
+
+def traced(app: Any) -> Any:
+    """A tracing middleware of the application's own."""
+
+    async def call(*arguments: Any) -> None:
+        with trace.use_span(trace.NonRecordingSpan(trace.SpanContext(TRACE_ID, 1, is_remote=False))):
+            await app(*arguments)
+
+    return call
+
+
+@pytest.mark.parametrize(
+    "app",
+    [
+        OpenTelemetryMiddleware(asgi_app),
+        OpenTelemetryMiddleware(logdrive.ASGIMiddleware(asgi_app)),
+        logdrive.ASGIMiddleware(OpenTelemetryMiddleware(asgi_app)),
+        traced(logdrive.ASGIMiddleware(asgi_app)),
+    ],
+    ids=["only theirs", "ours inside", "ours outside", "another tracer"],
+)
+def test_the_records_of_a_failed_request_have_its_trace_id(app: Any) -> None:
+    async def serve() -> None:
+        parent = f"00-{TRACE_ID:032x}-{1:016x}-01".encode()
+        try:
+            await app({"type": "http", "path": "bad", "headers": [(b"traceparent", parent)]}, None, None)
+        except ValueError as error:
+            server.exception("traceback")
+            server.info("access line")
+            await asyncio.to_thread(server.error, "error handler on a thread", exc_info=error)
+        server.info("next request")
+
+    with logdrive.Client("memory://?format=ecs") as client:
+        server = logging.Logger("server")
+        server.addHandler(logdrive.Handler(client))
+        asyncio.run(serve())
+        found = [record.attributes.get("trace_id") for record in client.take_records()]
+
+    assert found == [*[f"{TRACE_ID:032x}"] * 3, None]
 
 
 def scope_of(path: str, identifier: str | None = None) -> dict[str, Any]:

@@ -217,6 +217,27 @@ def test_a_queued_record_keeps_its_time_and_span(receiver):
     assert "_logdrive" not in repr(documents)
 
 
+@pytest.mark.parametrize("options", [{}, {"format": "json"}, {"format": "json", "json.types": "false"}])
+def test_a_server_gets_the_span_in_every_format(receiver, options):
+    with logdrive.Client(receiver.url(**options)) as client, span(1):
+        handler = logdrive.Handler(client)
+        client.info("direct")
+        logger_of(handler).info("handled")
+        logger_of(handler).info("own", extra={"traceID": "c"})
+        handler.setFormatter(logging.Formatter("%(levelname)s %(message)s"))
+        logger_of(handler).info("formatted")
+
+    found = [json.loads(it["value"]) if options else it["attributes"] for it in receiver.records()]
+    ids = (f"{1:032}", f"{1:016}")
+    assert [(it.get("trace_id"), it.get("span_id")) for it in found] == [ids, ids, (None, None), ids]
+
+
+def test_a_line_of_text_in_a_file_gets_no_span(tmp_path):
+    with logdrive.Client(f"file://{tmp_path}/out.log") as client, span(1):
+        client.info("order")
+    assert (tmp_path / "out.log").read_text().endswith(" INFO order\n")
+
+
 def test_a_time_is_rounded_to_the_same_microsecond_as_by_datetime(receiver):
     generator = random.Random(1)
     ties = [1 / 128, 3 / 128]

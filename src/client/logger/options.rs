@@ -9,6 +9,8 @@ use crate::record::redact::Names;
 pub struct RecordOptions {
     /// Whether the output keeps the types of attributes.
     pub sends_types: bool,
+    /// Whether a record needs the IDs of its trace and span, even beside a formatter's line.
+    pub sends_trace_ids: bool,
     /// Whether an output may move a record's own attributes into one string field, and so must be
     /// able to tell them from those that the sidecar has added.
     pub may_flatten: bool,
@@ -56,6 +58,8 @@ impl RecordOptions {
         Self {
             shows_colour: settings.all_destinations().all(is_terminal) && allows_colour(),
             sends_types: settings.sends_types(),
+            sends_trace_ids: settings.sends_types()
+                || settings.all_destinations().any(Settings::is_server),
             may_flatten: settings.all_destinations().any(|it| it.target.scheme.may_flatten()),
             full_names: settings.full_names(),
             sends_templates: settings.batch.template != Template::None,

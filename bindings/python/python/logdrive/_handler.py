@@ -162,7 +162,7 @@ class Handler(_native.RecordHandler, logging.Handler):
             _observing.expect_our_handlers()
             _unsent.watch(self, _is_called_by("logging.config", "configure", "fileConfig"))
         _levels.register(self)
-        if target._sends_types:
+        if target._sends_trace_ids:
             _trace.capture_at_creation()
 
         for warning in translated.warnings:

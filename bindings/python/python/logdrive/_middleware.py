@@ -20,7 +20,7 @@ from collections.abc import Awaitable, Callable, Iterable, Iterator, MutableMapp
 from contextvars import ContextVar
 from typing import Any, TypeVar
 
-from logdrive import _exit, _native, _requests
+from logdrive import _exit, _native, _requests, _trace
 from logdrive._requests import Request, of_middleware
 
 _Result = TypeVar("_Result")
@@ -62,6 +62,7 @@ class ASGIMiddleware:
         try:
             return await self.app(scope, receive, send)
         except Exception:
+            span = _trace.current()  # noqa: F841 (`_trace` finds it in the traceback)
             _ship_trail(request)
             # A server may start this task in the context of the connection's previous request, which
             # may still be running. Whoever logs this exception must not do so in that request.
@@ -116,6 +117,7 @@ class _WSGIRequest:
         try:
             return function(*arguments)
         except Exception:
+            span = _trace.current()  # noqa: F841 (`_trace` finds it in the traceback)
             _ship_trail(request)
             raise
         finally:

@@ -9,8 +9,8 @@ stays unless its end is listed:
 * LEVEL_METHODS: `Logger.debug` and the like and `LoggerAdapter.log`, while there is a flight recorder
   or a temporary level for a source file.
 * GET_LOGGER: `getLogger` of the loggers' manager, while there is a temporary level.
-* FACTORY: the record factory, for a typed format if OpenTelemetry is installed, and for the middleware
-  in front of a queue.
+* FACTORY: the record factory, for a server or a typed format if OpenTelemetry is installed, and for the
+  middleware in front of a queue.
 * EXCEPTIONS: `sys.excepthook` and `threading.excepthook`, for `follow` or a flight recorder.
 * CONSOLES: the name `sys` in the module `code`, for `follow`.
 * BOOTSTRAP: `BaseProcess._bootstrap` of `multiprocessing`, for `follow`.

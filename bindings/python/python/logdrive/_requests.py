@@ -36,7 +36,7 @@ _UNKNOWN: Request = (0, None, no_variables)
 ENDED: Lifetime = []
 
 of_middleware: ContextVar[Lifetime] = ContextVar("logdrive_request", default=ENDED)
-# The functions of the middleware that have the variable `request`.
+# The functions of the middleware that have the variable `request`, and after an exception `span`.
 middleware_code: set[CodeType] = set()
 _announced: ContextVar[Lifetime] = ContextVar("logdrive_announced", default=ENDED)
 # A context is inherited, so this also names the task or thread that it was set for.

@@ -1,14 +1,16 @@
 """Reads the OpenTelemetry trace context, if the application uses OpenTelemetry.
 
-Typed formats add the span to each record. The handler wraps the record factory to remember it,
-without changing the record, so records keep their span behind a `QueueHandler` or `MemoryHandler`.
+A record for a server or a typed format gets its span, which is passed as `TRACE-SPAN` in hexadecimal.
+The handler wraps the record factory to remember it, without changing the record, so records keep
+their span behind a `QueueHandler` or `MemoryHandler`.
 """
 
 from __future__ import annotations
 
 import sys
+from types import FrameType, TracebackType
 
-from logdrive import _creation
+from logdrive import _creation, _requests
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -16,22 +18,59 @@ if TYPE_CHECKING:
 
 
 def current() -> str | None:
-    """Returns the current span as `TRACE-SPAN` in hexadecimal."""
+    """Returns the current span, or else the one that the exception being handled has left."""
     trace = sys.modules.get("opentelemetry.trace")
     if trace is None:
         return None
     try:
         context = trace.get_current_span().get_span_context()
-        return f"{context.trace_id:032x}-{context.span_id:016x}" if context.is_valid else None
+        if context.is_valid:
+            return _ids(context)
     except Exception:
         # For example, the module is still being imported.
         return None
 
+    entry = sys.exc_info()[2]
+    return None if entry is None else _of_traceback(entry)
+
 
 def of_record(fields: dict[str, Any]) -> str | None:
-    """Returns the span in which the record with this `__dict__` was created, or else the current one."""
+    """Returns the span in which the record with this `__dict__` was created, or else that of its exception."""
     span: str | None = _creation.recall("span", fields)
-    return span if span or _creation.is_remembered("span") else current()
+    if not span and not _creation.is_remembered("span"):
+        span = current()
+
+    if not span and (exc_info := fields.get("exc_info")) and type(exc_info) is tuple:
+        return _of_traceback(exc_info[-1])
+    return span
+
+
+def _ids(context: Any) -> str:
+    return f"{context.trace_id:032x}-{context.span_id:016x}"
+
+
+def _of_traceback(entry: object) -> str | None:
+    """A server logs an exception after the request's span has ended, but a middleware's frame is in the traceback."""
+    span = None
+    while span is None and isinstance(entry, TracebackType):
+        span = _of_frame(entry.tb_frame)
+        entry = entry.tb_next
+    return span
+
+
+def _of_frame(frame: FrameType) -> str | None:
+    """Our middleware and OpenTelemetry's both have the variable `span`."""
+    if frame.f_code in _requests.middleware_code:
+        return frame.f_locals.get("span")
+    if not str(frame.f_globals.get("__name__")).startswith("opentelemetry.instrumentation."):
+        return None
+
+    try:
+        context = frame.f_locals["span"].get_span_context()
+        return _ids(context) if context.is_valid else None
+    except Exception:
+        # Not every function there has a span.
+        return None
 
 
 def capture_at_creation() -> None:
