@@ -17,6 +17,7 @@ import org.springframework.boot.logging.LoggingSystem;
 import org.springframework.context.ApplicationListener;
 import org.springframework.context.ConfigurableApplicationContext;
 import org.springframework.core.Ordered;
+import org.springframework.core.SpringProperties;
 import org.springframework.core.env.ConfigurableEnvironment;
 import org.springframework.core.env.PropertySources;
 import org.springframework.util.ClassUtils;
@@ -231,6 +232,8 @@ public final class LogdriveListener implements ApplicationListener<SpringApplica
   private static boolean isAuxiliary(ConfigurableEnvironment environment) {
     PropertySources sources = environment.getPropertySources();
     boolean isOfSpringCloud = sources.contains("bootstrap") || sources.contains("refreshArgs");
-    return isOfSpringCloud || Boolean.getBoolean("spring.aot.processing");
+    // The training run for the JVM's AOT cache would leave its backlog in the image.
+    boolean isTraining = "onRefresh".equalsIgnoreCase(SpringProperties.getProperty("spring.context.exit"));
+    return isOfSpringCloud || isTraining || Boolean.getBoolean("spring.aot.processing");
   }
 }

@@ -570,6 +570,14 @@ class SpringBootIT {
   }
 
   @Test
+  void aTrainingRunSendsNothingAndLeavesNoBacklog() throws Exception {
+    runJob(0, "-Dspring.context.exit=onRefresh");
+
+    assertNothingWasSent();
+    assertFalse(Files.exists(receiver.dir().resolve("ring")), this::output);
+  }
+
+  @Test
   void aDeclaredAppenderNeedsNoUrlInSpringCloudsBootstrapContext() throws Exception {
     boolean isLog4j = FRAMEWORK.equals("log4j2");
     String log4j =
