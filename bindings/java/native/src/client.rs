@@ -118,6 +118,7 @@ pub extern "system" fn Java_io_logdrive_Native_flags(
             | jint::from(options.shows_location) << 2
             | jint::from(options.shows_thread) << 3
             | jint::from(options.writes_lines) << 4
+            | jint::from(options.sends_trace_ids) << 6
             | jint::from(api.levels().recorder_threshold().number()) << 8
     })
 }

@@ -1,10 +1,11 @@
-//! The native methods with which appenders apply `redact` around a formatter.
+//! The native methods with which appenders judge names and apply `redact` around a formatter.
 
 use std::borrow::Cow;
 
-use jni_sys::{JNIEnv, jboolean, jbyteArray, jclass, jlong};
+use jni_sys::{JNIEnv, jbyteArray, jclass, jint, jlong};
 use logdrive::internals::client::AdapterApi;
 use logdrive::internals::record::redact::remove_echoes;
+use logdrive::internals::record::{is_span_id, is_trace_id};
 use logdrive_bindings::guard;
 
 use crate::arrays::Environment;
@@ -13,23 +14,30 @@ use crate::handles;
 /// The byte that follows each value in a list. UTF-8 does not use it.
 const VALUE_END: u8 = 0xff;
 
-/// Returns whether the client's `redact` option lists `name`. After a failure, it counts as listed.
+/// The flag of a name that the client's `redact` option lists.
+const REDACTED: jint = 1;
+
+/// Returns the flags of an attribute's `name`, as `io.logdrive.AttributeNames` defines them. After
+/// a failure, it counts as redacted.
 ///
 /// # Safety
 /// Called by the JVM.
 #[unsafe(no_mangle)]
-pub unsafe extern "system" fn Java_io_logdrive_Native_isRedacted(
+pub unsafe extern "system" fn Java_io_logdrive_Native_nameFlags(
     environment: *mut JNIEnv,
     _class: jclass,
     client: jlong,
     name: jbyteArray,
-) -> jboolean {
-    guard::value(true, || {
+) -> jint {
+    guard::value(REDACTED, || {
         // SAFETY: promised by the caller.
         let name = unsafe { Environment::new(environment).bytes(name) };
-        let (Ok(open), Ok(name)) = (handles::client(client), name) else { return true };
+        let (Ok(open), Ok(name)) = (handles::client(client), name) else { return REDACTED };
         let names = AdapterApi::of(&open.client).options().redacted.as_ref();
-        names.is_some_and(|names| names.contains(&name))
+
+        jint::from(names.is_some_and(|names| names.contains(&name)))
+            | jint::from(is_trace_id(&name)) << 1
+            | jint::from(is_span_id(&name)) << 2
     })
 }
 

@@ -147,6 +147,31 @@ public final class Attributes {
     return this;
   }
 
+  /** For adapters: returns the index of the next attribute, for {@link #removeReplaced}. */
+  public int size() {
+    return count;
+  }
+
+  /** For adapters: of the attributes from {@code start} to before {@code end}, removes those whose name recurs after them. */
+  public void removeReplaced(int start, int end) {
+    if (start == end || end == count) {
+      return;
+    }
+
+    int field = offsetOf(start);
+    int later = offsetOf(end);
+    for (int index = start; field < later; ) {
+      int next = Fields.next(fields.bytes, field);
+      if (Fields.isNameAmong(fields.bytes, field, fields.bytes, later, fields.length)) {
+        remove(index, field, next);
+        later -= next - field;
+      } else {
+        index++;
+        field = next;
+      }
+    }
+  }
+
   /** Removes all attributes and the event time. */
   public Attributes clear() {
     if (cache == null) {
@@ -237,6 +262,26 @@ public final class Attributes {
       decimalTexts = new String[COUNT_MAX];
     }
     decimalTexts[count - 1] = Texts.of(number);
+  }
+
+  private int offsetOf(int index) {
+    int field = 0;
+    for (int at = 0; at < index; at++) {
+      field = Fields.next(fields.bytes, field);
+    }
+    return field;
+  }
+
+  /** Removes the attribute {@code index}, whose bytes are from {@code field} to before {@code next}. */
+  private void remove(int index, int field, int next) {
+    System.arraycopy(fields.bytes, next, fields.bytes, field, fields.length - next);
+    fields.length -= next - field;
+    count--;
+
+    if (decimalTexts != null) {
+      System.arraycopy(decimalTexts, index + 1, decimalTexts, index, count - index);
+      decimalTexts[count] = null;
+    }
   }
 
   private boolean admits() {

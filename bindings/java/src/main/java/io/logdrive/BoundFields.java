@@ -27,7 +27,7 @@ final class BoundFields {
     int field = 0;
     while (field < encoded.length) {
       int next = Fields.next(encoded, field);
-      if (!isReplaced(field, record, offset, offset + fieldsLength)) {
+      if (!Fields.isNameAmong(encoded, field, record, offset, offset + fieldsLength)) {
         System.arraycopy(encoded, field, merged, end, next - field);
         end += next - field;
       }
@@ -36,14 +36,5 @@ final class BoundFields {
 
     System.arraycopy(record, offset, merged, end, length);
     return end == encoded.length ? merged : Arrays.copyOf(merged, end + length);
-  }
-
-  private boolean isReplaced(int field, byte[] record, int start, int end) {
-    for (int other = start; other < end; other = Fields.next(record, other)) {
-      if (Fields.haveSameName(encoded, field, record, other)) {
-        return true;
-      }
-    }
-    return false;
   }
 }

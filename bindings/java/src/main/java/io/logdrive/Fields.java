@@ -108,7 +108,17 @@ final class Fields extends Utf8Buffer {
     return field + HEAD_BYTES + unsignedShort(bytes, field) + valueLength(word);
   }
 
-  static boolean haveSameName(byte[] bytes, int field, byte[] otherBytes, int other) {
+  /** Returns whether one of the fields from {@code start} to {@code end} of {@code others} has the name of {@code field}. */
+  static boolean isNameAmong(byte[] bytes, int field, byte[] others, int start, int end) {
+    for (int other = start; other < end; other = next(others, other)) {
+      if (haveSameName(bytes, field, others, other)) {
+        return true;
+      }
+    }
+    return false;
+  }
+
+  private static boolean haveSameName(byte[] bytes, int field, byte[] otherBytes, int other) {
     int length = unsignedShort(bytes, field);
     boolean isSame = length == unsignedShort(otherBytes, other);
     for (int at = HEAD_BYTES; isSame && at < HEAD_BYTES + length; at++) {

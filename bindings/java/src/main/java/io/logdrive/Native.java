@@ -14,6 +14,7 @@ final class Native {
   static final int SHOWS_LOCATION = 4;
   static final int SHOWS_THREAD = 8;
   static final int WRITES_LINES = 16;
+  static final int SENDS_TRACE_IDS = 64;
 
   /** A bit in the severity of {@link #log}: the record comes from a logging framework. */
   static final int FROM_ADAPTER = 1 << 20;
@@ -65,8 +66,8 @@ final class Native {
   /** A reply with the lowest enabled severity, the lowest one that needs no origin, the own level and the override. */
   static native byte[] levels(long client);
 
-  /** Whether the option {@code redact} lists the name. True if the client is unknown. */
-  static native boolean isRedacted(long client, byte[] name);
+  /** A bit mask of the constants of {@link AttributeNames}. A name is redacted if the client is unknown. */
+  static native int nameFlags(long client, byte[] name);
 
   /** The text with each occurrence of the values masked, or null after a failure. All are UTF-8, and 0xff ends a value. */
   static native byte[] withoutValues(byte[] text, byte[] values);

@@ -3,41 +3,23 @@ package io.logdrive;
 import java.io.ByteArrayOutputStream;
 import java.nio.charset.StandardCharsets;
 import java.util.Collection;
-import java.util.Map;
-import java.util.concurrent.ConcurrentHashMap;
 
 /** For adapters: the core's rules for a client's option {@code redact}. Thread-safe. */
 public final class Redaction {
   /** What replaces a value. */
   public static final String TEXT = "[REDACTED]";
 
-  private static final int CACHED_NAMES_MAX = 1024;
-  private static final int CACHED_NAME_CHARS_MAX = 256;
   private static final int VALUE_END = 0xff;
 
-  private final long client;
-  /** Null if the native library is loaded. */
-  private final Fallback fallback;
+  private final Client client;
 
-  private final Map<String, Boolean> answers = new ConcurrentHashMap<>();
-
-  Redaction(long client, Fallback fallback) {
+  Redaction(Client client) {
     this.client = client;
-    this.fallback = fallback;
   }
 
   /** Returns whether the field with this dotted name must be masked. */
   public boolean lists(String name) {
-    Boolean known = answers.get(name);
-    if (known != null) {
-      return known;
-    }
-
-    boolean isListed = fallback != null ? fallback.isRedacted(name) : Native.isRedacted(client, name.getBytes(StandardCharsets.UTF_8));
-    if (answers.size() < CACHED_NAMES_MAX && name.length() <= CACHED_NAME_CHARS_MAX) {
-      answers.put(name, isListed);
-    }
-    return isListed;
+    return client.attributeNames().isRedacted(name);
   }
 
   /**
@@ -45,7 +27,7 @@ public final class Redaction {
    * other. That needs the native library.
    */
   public byte[] withoutAll(Collection<String> values, byte[] text) {
-    if (fallback != null) {
+    if (!client.hasLibrary()) {
       return text;
     }
 

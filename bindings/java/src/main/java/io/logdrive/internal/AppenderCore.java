@@ -41,10 +41,10 @@ import java.util.function.Consumer;
  *   <li>Their own names: MDC entries, SLF4J key-values, {@code MapMessage} fields, and the entries
  *       of a {@code Map} that is logged as Log4j's message. In Logback, also Logstash's
  *       {@code Markers.append}, {@code appendEntries}, {@code appendRaw} and {@code defer}, and the
- *       {@code StructuredArguments} that correspond to them.
+ *       {@code StructuredArguments} that correspond to them. Each of these replaces an MDC entry of its name.
  *   <li>{@code trace_id}, {@code span_id}: OpenTelemetry's current span, if the MDC has no trace ID and the
- *       event has passed no queue. With a formatter, typed formats get these or the MDC's IDs, and no other
- *       attribute.
+ *       event has passed no queue. With a formatter, servers and typed formats get these or the MDC's IDs,
+ *       and no other attribute.
  *   <li>{@code markers}, {@code ndc}: Other markers and the context stack, as strings.
  *   <li>{@code attributes.omitted}: The number of attributes beyond the limit of 63.
  * </ul>

@@ -1,10 +1,12 @@
 package io.logdrive.internal;
 
+import io.logdrive.AttributeNames;
 import io.logdrive.Attributes;
 import io.logdrive.Client;
 import io.logdrive.Composition;
 import io.logdrive.RawValues;
 import io.logdrive.internal.Shapes.Shape;
+import java.util.function.BiConsumer;
 
 /**
  * The trace and span IDs that a record needs as attributes of their own. Reusable. Not API.
@@ -12,15 +14,21 @@ import io.logdrive.internal.Shapes.Shape;
  * <p>IDs from the MDC keep their names, so that {@code redact} treats them as it does without a formatter.
  */
 public final class TraceIds {
-  /** The names that the core recognizes. The first of each is for the IDs of the current span. */
-  private static final String[] TRACE_NAMES = {"trace_id", "traceId", "trace.id", "otelTraceID"};
+  /** The names of the current span's IDs. In an MDC, they come before other spellings. */
+  private static final String TRACE_NAME = "trace_id";
 
-  private static final String[] SPAN_NAMES = {"span_id", "spanId", "span.id", "otelSpanID"};
+  private static final String SPAN_NAME = "span_id";
   /** Tells a step for an ID from one for a context entry of the same name. */
   private static final int STEP = 2;
 
-  private final Id trace = new Id();
-  private final Id span = new Id();
+  private final Id trace = new Id(TRACE_NAME);
+  private final Id span = new Id(SPAN_NAME);
+  // A method reference in their place would allocate for each event.
+  private final BiConsumer<String, Object> finder = this::offer;
+  private final BiConsumer<String, Object> yielder = this::yieldTo;
+
+  private final ContextEntries room;
+  private AttributeNames names;
 
   /**
    * Reads the context of one framework's events.
@@ -28,8 +36,8 @@ public final class TraceIds {
    * @param <E> the event type
    */
   public interface Source<E> {
-    /** Returns the value of an entry in the event's MDC, or null. */
-    Object contextValue(E event, String name);
+    /** Passes the entries of the event's MDC to {@code visitor}, after any that replace them. It may overwrite {@code room}. */
+    void visitContext(E event, ContextEntries room, BiConsumer<String, Object> visitor);
 
     /** Returns whether the event was logged by this thread, rather than passed on by a queue. */
     boolean isOfCurrentThread(E event);
@@ -37,41 +45,44 @@ public final class TraceIds {
 
   /** One attribute. Its name is null while it is absent. */
   private static final class Id {
+    final String usualName;
     String name;
     String value;
 
-    <E> void find(String[] names, Source<E> source, E event) {
-      for (String each : names) {
-        Object found = source.contextValue(event, each);
-        if (found != null) {
-          name = each;
-          value = Texts.of(found);
-          return;
-        }
+    Id(String usualName) {
+      this.usualName = usualName;
+    }
+
+    void offer(String otherName, Object otherValue) {
+      if (name == null || otherName.equals(usualName) && !name.equals(usualName)) {
+        name = otherName;
+        value = Texts.of(otherValue);
       }
     }
   }
 
-  TraceIds() {}
+  TraceIds(ContextEntries room) {
+    this.room = room;
+  }
 
   /**
-   * Finds the IDs that the record would otherwise lack. Unless the format is typed, a formatter's output is
-   * sent alone, and so is a line in a file or stream.
+   * Finds the IDs that the record would otherwise lack. A line of text in a file or stream gets none.
    *
    * @param hasFormatter whether the MDC is left out of the record's attributes
    */
   public <E> void read(Client client, Source<E> source, E event, boolean hasFormatter) {
-    boolean isText = hasFormatter || client.writesLines();
-    if (isText && !client.sendsTypes()) {
+    boolean isText = hasFormatter || client.writesLines() || !client.hasLibrary();
+    if (isText && !client.sendsTraceIds()) {
       return;
     }
 
+    names = client.attributeNames();
     if (hasFormatter) {
-      trace.find(TRACE_NAMES, source, event);
+      source.visitContext(event, room, finder);
       if (trace.name != null) {
-        span.find(SPAN_NAMES, source, event);
         return;
       }
+      clear();
     }
 
     CurrentSpan.read(this);
@@ -79,27 +90,42 @@ public final class TraceIds {
       return;
     }
 
-    if (!source.isOfCurrentThread(event) || has(TRACE_NAMES, source, event)) {
+    if (!source.isOfCurrentThread(event)) {
       clear();
-    } else if (!hasFormatter && has(SPAN_NAMES, source, event)) {
+    } else if (!hasFormatter) {
+      source.visitContext(event, room, yielder);
+    }
+  }
+
+  /** Drops an ID of the current span for an entry that the record has as an attribute. */
+  private void yieldTo(String name, Object value) {
+    Id id = idOf(name, value);
+    if (id == trace) {
+      clear();
+    } else if (id == span) {
       span.name = null;
     }
   }
 
-  private static <E> boolean has(String[] names, Source<E> source, E event) {
-    for (String name : names) {
-      if (source.contextValue(event, name) != null) {
-        return true;
-      }
+  private void offer(String name, Object value) {
+    Id id = idOf(name, value);
+    if (id != null) {
+      id.offer(name, value);
     }
-    return false;
+  }
+
+  /** Returns null for an ordinary entry. */
+  private Id idOf(String name, Object value) {
+    AttributeNames.Id id = name == null || value == null ? AttributeNames.Id.NONE : names.idOf(name);
+    if (id == AttributeNames.Id.NONE) {
+      return null;
+    }
+    return id == AttributeNames.Id.TRACE ? trace : span;
   }
 
   void setSpan(String traceId, String spanId) {
-    trace.name = TRACE_NAMES[0];
-    trace.value = traceId;
-    span.name = SPAN_NAMES[0];
-    span.value = spanId;
+    trace.offer(TRACE_NAME, traceId);
+    span.offer(SPAN_NAME, spanId);
   }
 
   void clear() {

@@ -6,6 +6,7 @@ import io.logdrive.internal.Masking;
 import java.lang.reflect.Constructor;
 import java.lang.reflect.Method;
 import java.util.Map;
+import java.util.function.BiConsumer;
 import java.util.logging.LogRecord;
 
 /**
@@ -30,7 +31,6 @@ final class JbossRecord {
   private final Method setMdc;
   private final Method message;
   private final Method mdc;
-  private final Method mdcEntry;
   private final Method ndc;
   private final Method thread;
   private final Method file;
@@ -42,7 +42,6 @@ final class JbossRecord {
       setMdc = type.getMethod("setMdc", Map.class);
       message = type.getMethod("getFormattedMessage");
       mdc = type.getMethod("getMdcCopy");
-      mdcEntry = type.getMethod("getMdc", String.class);
       ndc = type.getMethod("getNdc");
       thread = type.getMethod("getThreadName");
       file = type.getMethod("getSourceFileName");
@@ -75,10 +74,10 @@ final class JbossRecord {
     return copy;
   }
 
-  /** Returns an entry of the MDC, or null. */
-  Object contextValue(LogRecord record, String name) {
+  /** Passes the entries of the MDC to {@code visitor}. */
+  void visitContext(LogRecord record, BiConsumer<String, Object> visitor) {
     try {
-      return mdcEntry.invoke(record, name);
+      ((Map<?, ?>) mdc.invoke(record)).forEach((name, value) -> visitor.accept(String.valueOf(name), value));
     } catch (ReflectiveOperationException failed) {
       throw new IllegalStateException(failed);
     }
@@ -94,9 +93,7 @@ final class JbossRecord {
   }
 
   void putContext(LogRecord record, Attributes attributes) throws ReflectiveOperationException {
-    for (Map.Entry<?, ?> entry : ((Map<?, ?>) mdc.invoke(record)).entrySet()) {
-      attributes.put(String.valueOf(entry.getKey()), entry.getValue());
-    }
+    visitContext(record, attributes::put);
     String stack = (String) ndc.invoke(record);
     if (stack != null && !stack.isEmpty()) {
       attributes.put("ndc", stack);

@@ -1,6 +1,8 @@
 package io.logdrive.jul;
 
+import io.logdrive.internal.ContextEntries;
 import io.logdrive.internal.TraceIds;
+import java.util.function.BiConsumer;
 import java.util.logging.LogRecord;
 
 /** Reads a record's context. Only JBoss LogManager has an MDC. */
@@ -10,9 +12,11 @@ final class RecordContext implements TraceIds.Source<LogRecord> {
   private RecordContext() {}
 
   @Override
-  public Object contextValue(LogRecord record, String name) {
+  public void visitContext(LogRecord record, ContextEntries room, BiConsumer<String, Object> visitor) {
     JbossRecord jboss = JbossRecord.readerOf(record);
-    return jboss == null ? null : jboss.contextValue(record, name);
+    if (jboss != null) {
+      jboss.visitContext(record, visitor);
+    }
   }
 
   @Override

@@ -1,7 +1,7 @@
 package io.logdrive.log4j2;
 
 import io.logdrive.internal.ContextEntries;
-import io.logdrive.internal.EventBuffer;
+import java.util.function.BiConsumer;
 import org.apache.logging.log4j.core.LogEvent;
 import org.apache.logging.log4j.util.IndexedReadOnlyStringMap;
 import org.apache.logging.log4j.util.ReadOnlyStringMap;
@@ -22,15 +22,14 @@ final class ContextData {
     return context.getClass() == SortedArrayStringMap.class || context.getClass().getName().equals(ADAPTER_CLASS);
   }
 
-  /** Adds the context to the buffer's attributes. */
-  static void put(ReadOnlyStringMap context, EventBuffer buffer) {
-    ContextEntries entries = buffer.context;
+  /** Passes the context to {@code visitor}, and overwrites {@code entries}. */
+  static void visit(ReadOnlyStringMap context, ContextEntries entries, BiConsumer<String, Object> visitor) {
     if (!read(context, entries)) {
-      context.forEach((key, value, attributes) -> attributes.put(key, value), buffer.attributes);
+      context.forEach((key, value, target) -> target.accept(key, value), visitor);
       return;
     }
     for (int at = 0; at < entries.size(); at++) {
-      buffer.attributes.put(entries.name(at), entries.value(at));
+      visitor.accept(entries.name(at), entries.value(at));
     }
   }
 

@@ -2,8 +2,10 @@ package io.logdrive.log4j2;
 
 import io.logdrive.Backtraces;
 import io.logdrive.internal.AppenderCore;
+import io.logdrive.internal.ContextEntries;
 import io.logdrive.internal.EventReader;
 import io.logdrive.internal.ThrownChain;
+import java.util.function.BiConsumer;
 import org.apache.logging.log4j.core.LogEvent;
 
 /** Reads Log4j's events. */
@@ -38,8 +40,10 @@ final class Events implements EventReader<LogEvent> {
   }
 
   @Override
-  public Object contextValue(LogEvent event, String name) {
-    return event.getContextData() == null ? null : event.getContextData().getValue(name);
+  public void visitContext(LogEvent event, ContextEntries room, BiConsumer<String, Object> visitor) {
+    if (hasContext(event)) {
+      ContextData.visit(event.getContextData(), room, visitor);
+    }
   }
 
   @Override

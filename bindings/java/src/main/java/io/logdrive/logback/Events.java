@@ -5,11 +5,13 @@ import ch.qos.logback.classic.spi.IThrowableProxy;
 import ch.qos.logback.classic.spi.StackTraceElementProxy;
 import ch.qos.logback.classic.spi.ThrowableProxy;
 import io.logdrive.internal.AppenderCore;
+import io.logdrive.internal.ContextEntries;
 import io.logdrive.internal.EventReader;
 import io.logdrive.internal.ThrownChain;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
+import java.util.function.BiConsumer;
 import org.slf4j.event.KeyValuePair;
 
 /** Reads Logback's events. */
@@ -49,16 +51,15 @@ final class Events implements EventReader<ILoggingEvent> {
 
   /** A key-value counts as an entry. */
   @Override
-  public Object contextValue(ILoggingEvent event, String name) {
+  public void visitContext(ILoggingEvent event, ContextEntries room, BiConsumer<String, Object> visitor) {
     List<KeyValuePair> pairs = LogdriveAppender.IS_BEFORE_1_3 ? null : event.getKeyValuePairs();
     for (int at = 0; pairs != null && at < pairs.size(); at++) {
-      if (name.equals(pairs.get(at).key)) {
-        return pairs.get(at).value;
-      }
+      visitor.accept(pairs.get(at).key, pairs.get(at).value);
     }
 
-    Map<String, String> entries = event.getMDCPropertyMap();
-    return entries == null ? null : entries.get(name);
+    if (hasContext(event)) {
+      event.getMDCPropertyMap().forEach(visitor);
+    }
   }
 
   /** The event has only the thread's name. */

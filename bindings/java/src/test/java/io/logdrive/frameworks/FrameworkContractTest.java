@@ -6,6 +6,7 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import com.fasterxml.jackson.databind.JsonNode;
 import com.fasterxml.jackson.databind.ObjectMapper;
+import com.fasterxml.jackson.databind.node.ObjectNode;
 import io.logdrive.support.Program;
 import io.logdrive.support.Receiver;
 import io.logdrive.support.Timing;
@@ -91,7 +92,8 @@ class FrameworkContractTest {
     for (String line : receiver.json()) {
       JsonNode record = mapper.readTree(line);
       if (record.path("topic").asText().equals("masked")) {
-        assertEquals("{}", record.path("attributes").toString());
+        // Of the MDC, only the trace ID is sent beside a formatter's text.
+        assertEquals("{}", ((ObjectNode) record.path("attributes")).without("trace_id").toString());
         masked.add(record.path("value").asText().replace("<end>", ""));
       } else {
         full.add(columns(record));

@@ -11,6 +11,7 @@ import com.fasterxml.jackson.databind.ObjectMapper;
 import io.logdrive.Client;
 import io.logdrive.jul.LogdriveHandler;
 import io.logdrive.support.Program;
+import io.logdrive.support.Receiver;
 import io.opentelemetry.api.trace.Span;
 import io.opentelemetry.api.trace.SpanContext;
 import io.opentelemetry.api.trace.TraceFlags;
@@ -26,6 +27,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.logging.Formatter;
 import java.util.logging.LogRecord;
+import java.util.stream.Stream;
 import org.apache.logging.log4j.core.impl.Log4jLogEvent;
 import org.apache.logging.log4j.core.layout.PatternLayout;
 import org.apache.logging.log4j.message.SimpleMessage;
@@ -40,7 +42,7 @@ import org.junit.jupiter.params.provider.CsvSource;
 class TraceIdsTest {
   private static final String TRACE = "4bf92f3577b34da6a3ce929d0e0e4736";
   private static final String SPAN = "00f067aa0ba902b7";
-  private static final Map<String, String> MDC = Map.of("traceId", "a".repeat(32), "spanId", "b".repeat(16));
+  private static final Map<String, String> MDC = Map.of("traceID", "a".repeat(32), "SpanId", "b".repeat(16));
 
   @TempDir private Path dir;
   private Client client;
@@ -62,6 +64,10 @@ class TraceIdsTest {
 
   private Appender open(String framework, String options, String pattern, boolean location) {
     String url = "file://" + dir + "/out.log?ring.dir=" + dir + "/ring" + options;
+    return openUrl(framework, url, pattern, location);
+  }
+
+  private Appender openUrl(String framework, String url, String pattern, boolean location) {
     return framework.equals("logback") ? logback(url, pattern, location) : log4j(url, pattern, location);
   }
 
@@ -145,7 +151,7 @@ class TraceIdsTest {
     }
     appender.append("order", Map.of(), false);
 
-    String ofMdc = "order " + MDC.get("traceId") + " " + MDC.get("spanId");
+    String ofMdc = "order " + MDC.get("traceID") + " " + MDC.get("SpanId");
     assertEquals(List.of(ofMdc, "order " + TRACE + " " + SPAN, ofMdc, "order - -", "order - -"), documents("out.log"));
   }
 
@@ -161,6 +167,24 @@ class TraceIdsTest {
 
     assertEquals(List.of("order"), lines("out.log"));
     assertEquals(List.of("order " + TRACE + " " + SPAN), documents("typed.log"));
+  }
+
+  @ParameterizedTest
+  @CsvSource({"logback,%m%n", "logback,%m", "log4j,%m%n", "log4j,%m"})
+  void aServerGetsTheIdsBesideAFormattersText(String framework, String pattern) throws IOException {
+    try (Receiver receiver = new Receiver()) {
+      Appender appender = openUrl(framework, receiver.url(), pattern, false);
+      try (Scope scope = enterSpan()) {
+        appender.append("of the span", Map.of("user", "ada"), false);
+        appender.append("of the MDC", Map.of("traceID", "other", "trace_id", "usual"), false);
+      }
+      client.flush(Duration.ofSeconds(Program.PATIENCE_SECONDS));
+      stop.run();
+
+      JsonNode ofSpan = new ObjectMapper().readTree(receiver.record("of the span")).path("attributes");
+      assertEquals(List.of(TRACE, SPAN, ""), Stream.of("trace_id", "span_id", "user").map(it -> ofSpan.path(it).asText()).toList());
+      assertEquals("usual", new ObjectMapper().readTree(receiver.record("of the MDC")).path("attributes").path("trace_id").asText());
+    }
   }
 
   @Test
