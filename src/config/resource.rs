@@ -6,7 +6,7 @@ use crate::config::option::IsSet;
 use crate::config::settings::Settings;
 use crate::config::table::{BatchSettings, Groups};
 use crate::config::target::Target;
-use crate::config::{Config, accepted, entry_point};
+use crate::config::{Config, accepted, entry_point, otel};
 use crate::outputs::options::SyslogFormat;
 use crate::outputs::syslog::SYSLOG;
 use crate::outputs::transport::host;
@@ -58,13 +58,29 @@ pub(super) fn origin(config: &Config, target: &Target) -> KnownOrigin {
     }
 }
 
-/// Adds the attributes of `origin`, and warns of those that do not fit. `name` is the client's, if
-/// it has one. `topic` is the one that was given, if any.
+/// Adds the attributes of `origin` and of OpenTelemetry's variables, and warns of those that do not
+/// fit. `name` is the client's, if it has one. `topic` is the one that was given, if any.
 pub(super) fn add_origin(
     settings: &mut Settings,
     origin: KnownOrigin,
     name: Option<&str>,
     topic: Option<&str>,
+    of_variables: &[(String, String)],
+) {
+    // These come first, so that long variables cannot displace them.
+    add_service_and_host(settings, origin, name, topic, of_variables);
+
+    for (name, value) in of_variables {
+        otel::add_attribute(&mut settings.batch, &mut settings.client, name, value);
+    }
+}
+
+fn add_service_and_host(
+    settings: &mut Settings,
+    origin: KnownOrigin,
+    name: Option<&str>,
+    topic: Option<&str>,
+    of_variables: &[(String, String)],
 ) {
     // It is set if the `name` is only the default of `run`.
     let program_of_run = settings.batch.program.take();
@@ -83,10 +99,16 @@ pub(super) fn add_origin(
     // OTLP sends the topic as the service, and the user's choice is better than a file name.
     let is_topic_service = target.scheme.is_open_telemetry() && topic.is_some();
     let program = batch.program.clone().filter(|_| !is_topic_service);
-    let service = name.filter(|_| origin.has_service()).or(program.as_deref());
-    let host = client.behaviour.reported_host.clone().or_else(host::own_name);
+    let own_host = client.behaviour.reported_host.clone().or_else(host::own_name);
 
-    for (name, default) in [(SERVICE_NAME, service), (HOST_NAME, host.as_deref())] {
+    let variable = |wanted: &str| {
+        of_variables.iter().find(|(name, _)| name == wanted).map(|(_, value)| value.as_str())
+    };
+    let name = name.filter(|_| origin.has_service());
+    let service = name.or(variable(SERVICE_NAME)).or(program.as_deref());
+    let host = variable(HOST_NAME).or(own_host.as_deref());
+
+    for (name, default) in [(SERVICE_NAME, service), (HOST_NAME, host)] {
         let given = find(batch, name);
         if given.is_some_and(|(own, _)| own == name || renames_aliases) {
             continue;
@@ -150,6 +172,55 @@ mod tests {
             let client = settings(url, &[]);
             assert_eq!(attributes(client.all_destinations().last().unwrap()), expected, "{url}");
         }
+    }
+
+    #[test]
+    fn the_origin_includes_the_resource_of_open_telemetry() {
+        let variables = [
+            ("OTEL_RESOURCE_ATTRIBUTES", "zone=eu,service.version=1.4"),
+            ("OTEL_SERVICE_NAME", "cart"),
+        ];
+        let of_shop = "service.name=shop host.name=web1 service.version=1.4 zone=eu";
+        for (url, expected) in [
+            ("kafka://b/t?name=shop", of_shop),
+            ("kafka://b/t?name=shop&format=ecs", of_shop),
+            ("stdout://?name=shop&destination.k=kafka://b/t", of_shop),
+            ("stdout://?name=shop&format=json&record.origin=true", of_shop),
+            ("kafka://b/t", "service.name=cart host.name=web1 service.version=1.4 zone=eu"),
+            (
+                "kafka://b/t?name=shop&attributes=zone:us",
+                "zone=us service.name=shop host.name=web1 service.version=1.4",
+            ),
+            ("kafka://b/t?name=shop&record.origin=false", ""),
+            ("stdout://?name=shop&format=json", ""),
+        ] {
+            let client = settings(url, &variables);
+            assert_eq!(attributes(client.all_destinations().last().unwrap()), expected, "{url}");
+        }
+    }
+
+    #[test]
+    fn a_long_resource_displaces_neither_the_origin_nor_the_environment() {
+        // Alone, it would fit into the 512 bytes of the `attributes` option.
+        let resource = format!("a={},deployment.environment=test", "x".repeat(470));
+        let found = settings("kafka://b/t?name=shop", &[("OTEL_RESOURCE_ATTRIBUTES", &resource)]);
+
+        assert_eq!(
+            attributes(&found),
+            "service.name=shop host.name=web1 deployment.environment=test"
+        );
+        let warnings = found.client.config_warnings;
+        assert!(matches!(&warnings[..], [only] if only.contains("`a`")), "{warnings:?}");
+    }
+
+    #[test]
+    fn a_sidecar_does_not_give_its_own_resource_to_the_records_of_others() {
+        let mut config = Config::from_url("kafka://b/t?name=agent").unwrap();
+        config.adapt_to(ClientKind::NodeSidecar { node: "web1" });
+        config.adapt_to(ClientKind::LocalInput);
+        config.load_environment([("OTEL_RESOURCE_ATTRIBUTES", "service.version=1.4")]).unwrap();
+
+        assert_eq!(attributes(&config.settings().unwrap()), "host.name=web1");
     }
 
     #[test]

@@ -154,7 +154,7 @@ fn otel_variables_supply_the_destination() {
         assert_eq!(summary(&settings(url, &variables).unwrap()), expected, "{url}");
     }
     assert!(settings("otlp://", &grpc).unwrap_err().to_string().contains("http/protobuf"));
-    let foreign = [(ENDPOINT, "?"), (HEADERS, "%"), ("OTEL_RESOURCE_ATTRIBUTES", "a=b")];
+    let foreign = [(ENDPOINT, "?"), (HEADERS, "%")];
     assert_eq!(settings("kafka://h/t", &foreign).unwrap(), settings("kafka://h/t", &[]).unwrap());
 }
 

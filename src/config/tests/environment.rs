@@ -70,6 +70,6 @@ fn quotes_that_do_not_enclose_the_value_stay() {
 
 #[test]
 fn a_quoted_variable_of_another_sdk_causes_no_warning() {
-    let settings = settings_with(KAFKA, &[("OTEL_SERVICE_NAME", "'shop'")]);
+    let settings = settings_with(KAFKA, &[("OTEL_EXPORTER_OTLP_HEADERS", "'a=b'")]);
     assert_eq!(settings.client.config_warnings, [""; 0]);
 }
