@@ -19,6 +19,8 @@ impl<'a> Pairs<'a> {
 }
 
 impl<'a> MemberReader<'a> for Pairs<'a> {
+    const HAS_TYPES: bool = false;
+
     fn skip_key(&mut self, _of_json: &Key) -> bool {
         false
     }

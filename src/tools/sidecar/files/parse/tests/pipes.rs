@@ -31,11 +31,15 @@ fn at(millis: u64) -> Moment {
     Moment(0).after(Duration::from_millis(millis))
 }
 
+pub(super) fn format_of(flags: &[&str]) -> Format {
+    let command = PipeFlags::augment_args(clap::Command::new("run").no_binary_name(true));
+    let flags = PipeFlags::from_arg_matches(&command.get_matches_from(flags)).unwrap();
+    flags.format().unwrap()
+}
+
 impl Program {
     pub(super) fn new(flags: &[&str]) -> Self {
-        let command = PipeFlags::augment_args(clap::Command::new("run").no_binary_name(true));
-        let flags = PipeFlags::from_arg_matches(&command.get_matches_from(flags)).unwrap();
-        let parser = PipeParser::new("stdout", flags.format().unwrap(), 1 << 16);
+        let parser = PipeParser::new("stdout", format_of(flags), 1 << 16);
         Self { parser, sent: RefCell::default() }
     }
 
