@@ -12,6 +12,9 @@ pub struct RecordOptions {
     /// Whether an output may move a record's own attributes into one string field, and so must be
     /// able to tell them from those that the sidecar has added.
     pub may_flatten: bool,
+    /// Whether an output gives each of a sidecar's files a `service.instance.id`, and so must be
+    /// able to tell its attribute `file` from an application's.
+    pub separates_files: bool,
     /// How an adapter or a sidecar's source passes a logger, host or service.
     pub(crate) full_names: FullNames,
     /// Whether a record carries the format string of its log call, as the attribute `template`.
@@ -57,6 +60,7 @@ impl RecordOptions {
             shows_colour: settings.all_destinations().all(is_terminal) && allows_colour(),
             sends_types: settings.sends_types(),
             may_flatten: settings.all_destinations().any(|it| it.target.scheme.may_flatten()),
+            separates_files: settings.all_destinations().any(Settings::numbers_workers),
             full_names: settings.full_names(),
             sends_templates: settings.batch.template != Template::None,
             sends_location: settings.sends_location(),

@@ -1,10 +1,15 @@
 //! Encodes the attributes of a record or resource, sorted by the OTLP message that they belong to.
 
-use crate::outputs::otlp::placements::{Naming, Placement, PlacementCache, Step, TRACE_FLAGS};
+use crate::outputs::otlp::placements::{
+    EVENT_NAME, Naming, Placement, PlacementCache, Placements, Step, TRACE_FLAGS,
+};
 use crate::outputs::otlp::protobuf::{self, Number};
 use crate::outputs::otlp::relay;
-use crate::primitives::names::{HOST_NAME, INSTANCE_ID, PROCESS_ATTRIBUTES, WORKER_PLACEHOLDER};
+use crate::primitives::names::{
+    FILE_NAME, HOST_NAME, INSTANCE_ID, PROCESS_ATTRIBUTES, WORKER_PLACEHOLDER,
+};
 use crate::record::alias;
+use crate::record::json::UniqueNames;
 use crate::record::value::{Fields, Value};
 
 /// The protobuf field number of `Resource.attributes`.
@@ -41,6 +46,8 @@ pub(super) struct Attributes {
     /// A resource's own `service.instance.id`, if it has the placeholder for the worker number. It
     /// is then not in `encoded`.
     pub(super) instance_pattern: Option<String>,
+    /// The path of the file from which a sidecar has read the record, or else empty.
+    pub(super) file: Vec<u8>,
     /// Whether the attributes include `service.instance.id`.
     pub(super) has_instance: bool,
     pub(super) resource: Group,
@@ -79,20 +86,7 @@ impl Attributes {
     ) {
         fields.as_bytes().clone_into(&mut self.source);
         self.naming = naming;
-
-        self.encoded.clear();
-        self.host.clear();
-        self.instance_pattern = None;
-        for pair in &mut self.origin {
-            pair.clear();
-        }
-        for group in [&mut self.resource, &mut self.scope] {
-            group.inner.clear();
-            group.outer.clear();
-        }
-        self.trace_id = None;
-        self.span_id = None;
-        self.replaces_body = false;
+        self.clear();
 
         let placements = placement_cache.get(fields, naming);
         self.is_relayed = placements.naming == Naming::Relayed;
@@ -131,12 +125,49 @@ impl Attributes {
             }
         }
 
-        if field == OF_RECORD
-            && placements.has_trace_flags
+        if field == OF_RECORD {
+            self.copy_to_record_fields(fields, placements);
+        }
+    }
+
+    fn clear(&mut self) {
+        self.encoded.clear();
+        self.host.clear();
+        self.file.clear();
+        self.instance_pattern = None;
+        for pair in &mut self.origin {
+            pair.clear();
+        }
+        for group in [&mut self.resource, &mut self.scope] {
+            group.inner.clear();
+            group.outer.clear();
+        }
+        self.trace_id = None;
+        self.span_id = None;
+        self.replaces_body = false;
+    }
+
+    /// Handles the attributes that also fill a field. They stay attributes, because some stores
+    /// ignore those fields.
+    #[inline]
+    fn copy_to_record_fields(&mut self, fields: Fields<'_>, placements: &Placements) {
+        if placements.has_trace_flags
             && self.trace_id.is_some()
             && let Some(flags) = fields.get(TRACE_FLAGS).and_then(trace_flags)
         {
             protobuf::put_fixed32(&mut self.encoded, 8, flags.into());
+        }
+
+        if placements.has_event_name
+            && let Some(Value::String(name)) = fields.get(EVENT_NAME)
+        {
+            protobuf::put_bytes(&mut self.encoded, 12, &protobuf::utf8(name));
+        }
+
+        if placements.starts_with_file
+            && let Some(Value::String(path)) = fields.get(FILE_NAME)
+        {
+            self.file.extend_from_slice(path);
         }
     }
 
@@ -152,7 +183,13 @@ impl Attributes {
                 relay::put_fields(&mut self.scope.inner, relay::SCOPE, members);
                 relay::put_fields(&mut self.scope.outer, relay::SCOPE_LOGS, members);
             }
-            relay::SCOPE_ATTRIBUTES_NAME => protobuf::put_map(&mut self.scope.inner, 3, members),
+            relay::SCOPE_ATTRIBUTES_NAME => {
+                let mut names = UniqueNames::default();
+                for (name, value) in members {
+                    let key = protobuf::attribute_key(&mut names, name);
+                    protobuf::put_pair(&mut self.scope.inner, 3, &key, value);
+                }
+            }
             relay::BODY_NAME => {
                 for (_, body) in members {
                     protobuf::put_value(&mut self.encoded, 5, body);

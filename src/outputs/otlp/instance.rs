@@ -1,8 +1,9 @@
 //! The value of `service.instance.id`, which selects a stream in Grafana Loki.
 //!
 //! Loki refuses records that are much older than the newest of their stream. So each series of
-//! records that can fall behind another gets a value of its own: that of a host, a worker process
-//! or a topic. So do loss reports, which have the current time even among old records.
+//! records that can fall behind another gets a value of its own: that of a host, a worker process,
+//! a topic or a sidecar's file. So do loss reports, which have the current time even among old
+//! records.
 //!
 //! docs/output-errors.md has the resulting values, and Loki's limits.
 //!
@@ -14,16 +15,18 @@
 use crate::outputs::session::Source;
 use crate::primitives::names::WORKER_PLACEHOLDER;
 
-#[derive(Clone, Copy, Default)]
+#[derive(Default)]
 pub(super) struct Instance {
     pub(super) source: Source,
     pub(super) is_report: bool,
+    /// The path of the file from which a sidecar has read the records, or else empty.
+    pub(super) file: Vec<u8>,
 }
 
 impl Instance {
     /// Returns what follows the host name in the default value. `topic` is `None` if it is already
     /// the service's name.
-    pub(super) fn suffix(self, topic: Option<&str>) -> String {
+    pub(super) fn suffix(&self, topic: Option<&str>) -> String {
         let suffix = match self.source.worker {
             0 => String::new(),
             worker => format!("/{worker}"),
@@ -32,7 +35,7 @@ impl Instance {
     }
 
     /// Returns the value for a configured `pattern`, which has a placeholder for the worker number.
-    pub(super) fn expand(self, pattern: &str, topic: Option<&str>) -> String {
+    pub(super) fn expand(&self, pattern: &str, topic: Option<&str>) -> String {
         self.with_series(
             pattern.replace(WORKER_PLACEHOLDER, &self.source.worker.to_string()),
             topic,
@@ -40,12 +43,16 @@ impl Instance {
     }
 
     /// Appends what tells apart the series of one process.
-    fn with_series(self, mut id: String, topic: Option<&str>) -> String {
+    fn with_series(&self, mut id: String, topic: Option<&str>) -> String {
         if let Some(topic) = topic
             && self.source.is_other_topic
         {
             id.push('/');
             id.push_str(topic);
+        }
+        if !self.file.is_empty() {
+            id.push(':');
+            id.push_str(&String::from_utf8_lossy(&self.file));
         }
         if self.is_report {
             id.push_str("/@losses");

@@ -2,13 +2,16 @@
 //! combination of attribute names and types.
 
 use crate::outputs::otlp::{protobuf, relay};
-use crate::primitives::names::{INSTANCE_ID, PROCESS_ATTRIBUTES, is_reserved};
+use crate::primitives::names::{
+    ADDED_END_NAME, FILE_NAME, INSTANCE_ID, PROCESS_ATTRIBUTES, is_reserved,
+};
 use crate::record::alias::{self, Known, Role};
 use crate::record::json::UniqueNames;
 use crate::record::shapes::Shapes;
 use crate::record::value::Fields;
 
 pub(super) const TRACE_FLAGS: &str = "trace_flags";
+pub(super) const EVENT_NAME: &str = "event.name";
 
 /// Where an attribute goes in an OTLP request.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -30,8 +33,7 @@ pub(super) enum Placement {
 /// How to encode one attribute.
 pub(super) struct Step {
     pub(super) placement: Placement,
-    /// The key under which the attribute is sent. It is valid UTF-8, and unique among the
-    /// attributes.
+    /// The key under which the attribute is sent. See [`protobuf::attribute_key`].
     pub(super) key: Vec<u8>,
     /// Whether the attribute is a well-known integer, such as `process.pid`. If its value is a
     /// string of digits, it is then sent as an integer.
@@ -48,6 +50,10 @@ pub(super) struct Placements {
     pub(super) has_id: bool,
     pub(super) has_instance: bool,
     pub(super) has_trace_flags: bool,
+    pub(super) has_event_name: bool,
+    /// Whether the first attribute is the path of a sidecar's file. An application's attribute
+    /// `file` could have any number of values.
+    pub(super) starts_with_file: bool,
 }
 
 /// Which attribute names are treated as aliases of OpenTelemetry's standard names, as `logger` is
@@ -99,7 +105,7 @@ impl Placements {
             let placement = if is_reserved { Placement::Reserved } else { placement_of(known) };
             let renamed = known.map_or(given, |known| known.otel.as_bytes());
             let key = match placement {
-                Placement::Attribute => protobuf::unique_key(&mut names, renamed).into_owned(),
+                Placement::Attribute => protobuf::attribute_key(&mut names, renamed).into_owned(),
                 Placement::TraceId | Placement::SpanId => {
                     protobuf::unique_key(&mut names, given).into()
                 }
@@ -114,12 +120,16 @@ impl Placements {
         });
 
         let has = |name| fields.get(name).is_some();
+        let first_name = fields.pairs().next().map(|(name, _)| name);
         Self {
             steps: steps.collect(),
             naming,
             has_id: has(relay::ID_NAME),
             has_instance: has(INSTANCE_ID),
             has_trace_flags: has(TRACE_FLAGS),
+            // A relayed record has the field that its client has set.
+            has_event_name: has(EVENT_NAME) && naming != Naming::Relayed,
+            starts_with_file: first_name == Some(FILE_NAME.as_bytes()) && has(ADDED_END_NAME),
         }
     }
 }

@@ -12,6 +12,9 @@ use crate::record::value::{Fields, Value};
 
 /// Maps up to this size are checked for duplicate keys pairwise, without allocation.
 const PAIRWISE_MAX: usize = 16;
+/// Precedes the name of an attribute that has no ASCII letter or digit. Loki rejects a whole
+/// request for such a name. It uses this prefix itself, for a name that starts with a digit.
+const KEY_PREFIX: &[u8] = b"key_";
 
 /// A protobuf field number. It must be below 16, so that its tag is one byte.
 pub(super) type Number = u8;
@@ -160,7 +163,7 @@ pub(super) fn put_pair(out: &mut Vec<u8>, field: Number, key: &[u8], value: Valu
 
 /// Appends each name and value in `members` as an OTLP `KeyValue`, under the protobuf field number
 /// `field`. A repeated name gets a suffix such as `_2`, so that the keys are unique.
-pub(super) fn put_map(out: &mut Vec<u8>, field: Number, members: Fields<'_>) {
+fn put_map(out: &mut Vec<u8>, field: Number, members: Fields<'_>) {
     let is_plain = has_plain_names(members);
 
     let mut names = (!is_plain).then(UniqueNames::default);
@@ -181,6 +184,15 @@ fn has_plain_names(members: Fields<'_>) -> bool {
         seen[index] = name;
     }
     true
+}
+
+/// Like [`unique_key`] for an attribute, which may also need the [`KEY_PREFIX`]. The members of a
+/// map need none, because Loki joins their names to that of the attribute.
+pub(super) fn attribute_key<'a>(names: &mut UniqueNames, name: &'a [u8]) -> Cow<'a, [u8]> {
+    if name.iter().any(u8::is_ascii_alphanumeric) {
+        return unique_key(names, name);
+    }
+    unique_key(names, &[KEY_PREFIX, name].concat()).into_owned().into()
 }
 
 /// Returns `name` as UTF-8, with a suffix such as `_2` if `names` already has it.

@@ -343,7 +343,10 @@ impl Tail {
             parses_json,
             parses_logfmt: self.parse == Some(Parse::Auto),
             sends_types: client.is_none_or(|client| AdapterApi::of(client).options().sends_types),
-            may_flatten: client.is_some_and(|client| AdapterApi::of(client).options().may_flatten),
+            marks_added: client.is_some_and(|client| {
+                let options = AdapterApi::of(client).options();
+                options.may_flatten || options.separates_files
+            }),
             sensitive: client.and_then(|client| AdapterApi::of(client).options().sensitive.clone()),
             message_field: self.message_field.clone(),
             level_field: self.level_field.clone(),

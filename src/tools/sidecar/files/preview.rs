@@ -6,7 +6,7 @@ use std::io;
 use std::sync::Arc;
 
 use crate::primitives::clock::{Clock, UtcNanos};
-use crate::primitives::names::RESOURCE_NAME;
+use crate::primitives::names::{FILE_NAME, RESOURCE_NAME};
 use crate::primitives::plural::counted;
 use crate::record::value::Value;
 use crate::record::{Record, Structured, json, line};
@@ -154,7 +154,7 @@ impl Sink for Sample {
             line += &format!(" ({line_count} lines)");
         }
 
-        let fixed = record.attributes.iter().filter(|(name, _)| *name != "file");
+        let fixed = record.attributes.iter().filter(|(name, _)| *name != FILE_NAME);
         let fixed = fixed.map(|(name, text)| (name.as_bytes(), Value::String(text)));
         line.extend(fixed.chain(record.body.fields).map(describe_attribute));
         self.lines.push(line);
