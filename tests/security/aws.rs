@@ -2,6 +2,7 @@
 
 use std::os::unix::fs::PermissionsExt;
 use std::sync::OnceLock;
+use std::sync::atomic::{AtomicU32, Ordering};
 
 use crate::support::aws::{diagnose, run, ship};
 use crate::support::endpoint::Endpoint;
@@ -149,10 +150,12 @@ fn a_mistake_in_the_set_up_of_cloudwatch_drops_no_record() {
         (bearer, "invalid record: access denied", false),
     ] {
         let env = TestEnv::new();
-        let first = OnceLock::new();
-        let server = Endpoint::start(move |_| match first.set(()) {
-            Ok(()) => (400, error.to_owned()),
-            Err(()) => (200, String::new()),
+        // A rejection is final if it is repeated after the server has accepted a probe.
+        let attempts = AtomicU32::new(0);
+        let server = Endpoint::start(move |request| {
+            let is_probe = request.contains("logdrive_probe");
+            let fails = !is_probe && attempts.fetch_add(1, Ordering::SeqCst) < 2;
+            if fails { (400, error.to_owned()) } else { (200, String::new()) }
         });
         let url = env.url_with_scheme("otlp", &[server.address], options);
 

@@ -3,6 +3,7 @@
 use std::fs;
 use std::net::{SocketAddr, TcpStream};
 use std::process::{Child, Command};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use opentelemetry_proto::tonic::collector::logs::v1::ExportLogsServiceRequest;
 use opentelemetry_proto::tonic::logs::v1::{LogRecord, ResourceLogs, ScopeLogs};
@@ -12,6 +13,8 @@ use tiny_http::{Header, Response, Server};
 
 use crate::api_server::ApiServer;
 use crate::http_input::post;
+use crate::support::endpoint::Endpoint;
+use crate::support::process::Running;
 use crate::support::test_env::TestEnv;
 use crate::support::{process_loopback_ip, reserved_address, wait};
 
@@ -172,6 +175,53 @@ fn a_backlog_of_container_json_arrives_typed_with_the_pod_as_its_resource() {
         let record = record_of(group);
         assert_eq!(record.time_unix_nano, 1_798_020_000_123_456_789);
         assert_eq!(record.attributes[2..4], typed(json!({"_pod": "x", "user": {"n": [n, 0.5]}})));
+    }
+}
+
+/// Returns the arguments that read two files, each with one line of this `age`.
+fn two_files(env: &TestEnv, age: Duration) -> Vec<String> {
+    let time = SystemTime::now().duration_since(UNIX_EPOCH).unwrap() - age;
+    for name in ["a.log", "b.log"] {
+        let line = json!({"time": time.as_secs(), "msg": name, "file": "main.go"});
+        fs::write(env.file(name), format!("{line}\n")).unwrap();
+    }
+
+    let glob = env.file("*.log").display().to_string();
+    let arguments = ["--tail", &glob, "--start", "beginning", "--parse", "json"];
+    arguments.map(str::to_owned).into()
+}
+
+#[test]
+fn each_file_has_its_own_instance_id() {
+    let env = TestEnv::new();
+    let arguments = two_files(&env, Duration::ZERO);
+    let arguments = Vec::from_iter(arguments.iter().map(String::as_str));
+    let groups = Relay::start(&env, "attributes=host.name:web1", &arguments).receive(2);
+
+    for name in ["a.log", "b.log"] {
+        let id = json!({"service.instance.id": format!("web1:{}", env.file(name).display())});
+        let [id] = serde_json::from_value(pairs(&id)).unwrap();
+        let has_id = |it: &ResourceLogs| it.resource.as_ref().unwrap().attributes.contains(&id);
+        assert!(groups.iter().any(has_id), "{name}: {groups:?}");
+    }
+}
+
+#[test]
+fn acknowledged_old_records_cause_one_warning() {
+    for (scheme, hours, warnings) in [("otlp", 19, 1), ("http", 19, 1), ("otlp", 17, 0)] {
+        let (env, store) = (TestEnv::new(), Endpoint::start(|_| (200, String::new())));
+        let url = env.url_with_scheme(scheme, &[store.address], "codec=none&batch.records_max=1");
+        let log = env.file("stderr");
+        let mut command = Command::new(env!("CARGO_BIN_EXE_logdrive"));
+        command.args(["sidecar", "--to", &url, "--drain-on-exit", "--spool"]).arg(env.spool_dir());
+        command.args(two_files(&env, Duration::from_secs(hours * 3_600)));
+        let sidecar = Running::start(command.stderr(fs::File::create(&log).unwrap()));
+
+        let has = |name| store.requests().iter().any(|it| it.contains(name));
+        wait::until("both lines arrive", || has("a.log") && has("b.log"));
+        drop(sidecar);
+        let printed = fs::read_to_string(&log).unwrap();
+        assert_eq!(printed.matches("over 18 hours old").count(), warnings, "{scheme}: {printed}");
     }
 }
 

@@ -63,10 +63,6 @@ pub(super) struct Rejection {
     pub(super) partition: i32,
     /// The server's reason for each record. Empty if the server did not identify the records.
     pub(super) reasons: Vec<String>,
-    /// Whether the records are known to be at fault. This is false if the server has been failing
-    /// repeatedly, and so may be at fault itself. Such records stay pending unless they can be
-    /// saved as dead letters.
-    pub(super) is_proven: bool,
 }
 
 /// The sender's state that its routers work with.
@@ -230,7 +226,8 @@ impl SenderContext {
         let BatchInfo { topic, partition, batches_max, .. } = info;
         let flattening = batch.encoding.flattening;
         let style = self.document_style(&batch.selection);
-        let portion = Portion { skipped, records, request_bytes_max };
+        // A synthetic probe has one record, which is in no spool.
+        let portion = Portion { skipped, records: records.max(1), request_bytes_max };
         let source = self.source_of(&batch.selection);
         let batch = Outgoing {
             topic,

@@ -70,7 +70,7 @@ impl Queueing {
 
 /// An index entry: the location and metadata of a stored batch that has pending records. Compaction
 /// moves batches, so the location is valid only until the next compaction.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Entry {
     pub(crate) first_record: u64,
     pub(crate) record_count: u32,

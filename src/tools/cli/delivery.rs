@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use crate::primitives::clock::Clock;
 use crate::primitives::ids::Moment;
+use crate::stats::Notice;
 use crate::stats::delivery::FailureCause;
 use crate::stats::losses::Losses;
 use crate::tools::stdio;
@@ -342,6 +343,9 @@ impl Delivery {
         let health = self.client.main_health();
         if health.recovery_failures > 0 {
             self.warn(&health.recovery_warning());
+        }
+        if let Some(warning) = health.notices.get(&Notice::OldRecords) {
+            self.warn(warning);
         }
 
         let earlier = health.delivery.earlier_losses;

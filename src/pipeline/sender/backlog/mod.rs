@@ -803,30 +803,6 @@ impl Backlog {
         Ok(None)
     }
 
-    /// Returns the first frame from `start` on that has records left to send and `is_wanted`. Does
-    /// not move the queue's read position.
-    pub(super) fn peek_first(
-        &mut self,
-        key: &QueueKey,
-        start: Position,
-        is_wanted: impl Fn(&Offer) -> bool,
-    ) -> Option<Offer> {
-        let (first, first_record) = start;
-        for id in Vec::from_iter(self.spools.range(first..).map(|(id, _)| *id)) {
-            let mut record = if id == first { first_record } else { 0 };
-            while let Some(offer) = self.offer(id, key, record).ok()? {
-                if is_wanted(&offer) {
-                    return Some(offer);
-                }
-                record = offer.entry.records().end;
-            }
-            if self.spools[&id].is_loading(self.now) {
-                return None;
-            }
-        }
-        None
-    }
-
     /// Returns the unsent records of the queue's newest spool frame. Returns `None` if that frame
     /// has no unsent records or cannot be read now.
     pub(super) fn peek_newest(&mut self, key: &QueueKey) -> Option<Offer> {

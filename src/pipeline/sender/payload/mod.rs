@@ -386,8 +386,11 @@ impl PayloadBuilder {
         Some(oldest_ms..=newest_ms)
     }
 
-    /// Returns the number of records before the first that is over `span_ms` newer than the first
-    /// of `selection`. Returns `None` if there is no such record, or if they cannot be read.
+    /// Returns the number of records before the first that is over `span_ms` newer than an earlier
+    /// one of `selection`. Returns `None` if there is no such record, or if they cannot be read.
+    ///
+    /// Those within `span_ms` of the first record do not count, so that a batch is not cut at each
+    /// turn between two files whose clocks differ.
     pub(super) fn count_within(
         &mut self,
         backlog: &mut Backlog,
@@ -396,13 +399,17 @@ impl PayloadBuilder {
     ) -> Option<u32> {
         let mut count = 0;
         let mut first_ms = None;
+        let mut oldest_ms = i64::MAX;
         for (index, records) in selection.ranges.iter().enumerate() {
             let frame = self.load(backlog, selection, index).ok()?;
             let indices = frame.indices(records);
             for record in frame.unpacked.records().skip(indices.start as usize).take(indices.len())
             {
                 let time_ms = record.ok()?.timestamp_ms;
-                if time_ms.saturating_sub(*first_ms.get_or_insert(time_ms)) > span_ms {
+                oldest_ms = oldest_ms.min(time_ms);
+                let from_first_ms = time_ms.saturating_sub(*first_ms.get_or_insert(time_ms));
+                let is_near_first = (-span_ms..=span_ms).contains(&from_first_ms);
+                if time_ms.saturating_sub(oldest_ms) > span_ms && !is_near_first {
                     return Some(count);
                 }
                 count += 1;

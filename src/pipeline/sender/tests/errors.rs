@@ -96,10 +96,6 @@ fn run_random_scenario(scheme: &'static str, seed: u64) {
     assert!(distinct.len() + harness.dropped() >= harness.next_record as usize, "{context}");
     if scheme == "kafka" || !loses_responses && scheme != "syslog" {
         assert_eq!(appended.len() + harness.dropped(), harness.next_record as usize, "{context}");
-        assert!(
-            servers > 1 || distinct.is_disjoint(&harness.network.lock().script.refused_finally),
-            "{context}"
-        );
     }
 }
 
@@ -208,9 +204,7 @@ fn a_server_that_accepts_nothing_is_probed_and_the_backlog_is_kept() {
             harness.network.lock().script.status = None;
             let took = harness.drain();
             assert!(took < 40 * SECOND, "{scheme} {status}: {took:?}");
-            let dropped = harness.network.lock().script.refused_finally.len();
-            assert!(dropped < 50 + requests, "{scheme} {status}: {dropped}");
-            assert_eq!((harness.dropped(), harness.appended().len()), (dropped, 1_500 - dropped));
+            assert_eq!((harness.dropped(), harness.appended().len()), (0, 1_500), "{scheme}");
         }
     }
 }
@@ -366,13 +360,55 @@ fn an_index_whose_mapping_fits_no_document_keeps_the_backlog() {
 
 #[cfg(feature = "http")]
 #[test]
-fn otlp_resumes_when_its_newest_record_is_accepted() {
+fn a_streak_of_rejected_otlp_records_needs_no_backoff_and_few_requests() {
+    const BAD: usize = 50_000;
     let mut harness = Harness::with_fast_link("otlp", "");
-    (0..200).for_each(|_| drop(harness.log(TOPIC, [POISON])));
-    harness.advance(20 * SECOND);
-    let newest = harness.log(TOPIC, [POISON, "good"]);
-    harness.advance(21 * SECOND);
-    assert_eq!(harness.appended(), newest[1..]);
+    (0..BAD / 1_000).for_each(|_| drop(harness.log(TOPIC, [POISON; 1_000])));
+    harness.log(TOPIC, ["good"; 1_000]);
+
+    let took = harness.drain();
+    assert_eq!((harness.dropped(), harness.appended().len()), (BAD, 1_000));
+    assert!(took < 2 * SECOND, "{took:?}");
+
+    // Requests of 4 KiB would number over 1,100.
+    let script = &harness.network.lock().script;
+    assert!(script.requests < 700, "{}", script.requests);
+    assert!(script.synthetic_probes <= 10, "{}", script.synthetic_probes);
+}
+
+#[cfg(feature = "http")]
+#[test]
+fn an_otlp_server_that_breaks_after_a_rejection_costs_no_more_than_that_streak() {
+    for bad in [1, 10, 100] {
+        let mut harness = Harness::with_fast_link("otlp", "");
+        (0..bad).for_each(|_| drop(harness.log(TOPIC, [POISON])));
+        harness.drain();
+
+        harness.network.lock().script.status = Some("400 x");
+        (0..500).for_each(|_| drop(harness.log(TOPIC, ["good"])));
+        harness.advance(100 * SECOND);
+        assert!(harness.dropped() < 2 * bad, "{bad}: {}", harness.dropped());
+
+        harness.network.lock().script.status = None;
+        harness.drain();
+        assert_eq!(harness.appended().len() + harness.dropped(), bad + 500);
+    }
+}
+
+#[cfg(feature = "http")]
+#[test]
+fn another_record_makes_a_rejection_final_if_the_server_refuses_the_synthetic_probe() {
+    for status in ["400 x", "429 x"] {
+        let mut harness = Harness::with_fast_link("otlp", "");
+        harness.network.lock().script.synthetic_status = Some(status);
+        harness.log(TOPIC, [POISON]);
+        harness.advance(60 * SECOND);
+        assert_eq!(harness.dropped(), 0, "{status}");
+
+        let good = harness.log(TOPIC, ["good"]);
+        harness.drain();
+        assert_eq!((harness.dropped(), harness.appended()), (1, good), "{status}");
+    }
 }
 
 #[cfg(feature = "http")]
@@ -390,10 +426,7 @@ fn slow_valid_otlp_batches_behind_rejected_ones_are_delivered() {
             }
             harness.advance(25 * SECOND);
             assert_eq!(harness.appended().len(), good * good_records, "{bad} {good} {gap:?}");
-            assert!(
-                harness.log_until(|harness| harness.dropped() >= bad.min(200)),
-                "{bad} {good} {gap:?}"
-            );
+            assert_eq!(harness.dropped(), bad, "{bad} {good} {gap:?}");
         }
     }
 }
@@ -413,18 +446,13 @@ fn otlp_requests_grow_again_after_a_rejection() {
 
 #[cfg(feature = "http")]
 #[test]
-fn probes_of_a_bad_otlp_server_drop_nothing_while_another_works() {
+fn a_bad_otlp_server_drops_nothing_while_another_works() {
     let mut harness = Harness::new(0, "otlp", 2, "&codec=none&lanes=2");
     harness.network.lock().next_fault_at = Moment(u64::MAX);
     harness.network.lock().script.status = Some("400 x");
-    assert!(harness.log_until(|harness| harness.dropped() > 0 && !harness.appended().is_empty()));
-    let dropped = harness.dropped();
-    assert!(
-        harness.log_until(|harness| harness.network.lock().script.unretriable.len() > dropped + 10)
-    );
+    assert!(harness.log_until(|harness| harness.network.lock().script.unretriable.len() > 10));
     harness.drain();
-    assert!(dropped <= 2, "{dropped}");
-    assert_eq!(harness.appended().len() + dropped, harness.next_record as usize);
+    assert_eq!((harness.dropped(), harness.appended().len()), (0, harness.next_record as usize));
 }
 
 #[cfg(feature = "http")]

@@ -33,10 +33,12 @@ pub(super) struct Script {
     pub(super) failing_percent: u64,
     pub(super) records_max: Option<usize>,
     pub(super) requests: usize,
+    /// The number of requests that were a synthetic probe.
+    pub(super) synthetic_probes: usize,
+    /// If set, those get this status.
+    pub(super) synthetic_status: Option<&'static str>,
     /// Records of OTLP requests that got status 400.
     pub(super) unretriable: BTreeSet<String>,
-    /// Those of them whose request was too small to be divided.
-    pub(super) refused_finally: BTreeSet<String>,
 }
 
 fn records_in(bytes: &[u8]) -> Vec<String> {
@@ -60,10 +62,15 @@ impl Network {
         let has = |word: &str| records.iter().any(|record| record.contains(word));
         let (script, is_bulk) = (&mut self.script, self.scheme == "elasticsearch");
         script.requests += 1;
+        let is_synthetic = String::from_utf8_lossy(request).contains("logdrive_probe");
+        script.synthetic_probes += usize::from(is_synthetic);
         let is_exempt = script.exempt_request == Some(script.requests)
             || script.exempt_period.is_some_and(|it| script.requests.is_multiple_of(it));
         let status = match script.status {
             Some(status) if server == 0 && !is_exempt => status,
+            _ if is_synthetic && script.synthetic_status.is_some() => {
+                script.synthetic_status.unwrap()
+            }
             _ if self.rng.below(100) < script.failing_percent => {
                 ["429 x", "500 x", "502 x", "503 x", RESET][self.rng.below(5) as usize]
             }
@@ -84,12 +91,7 @@ impl Network {
                 }
                 self.receivers[server].lines.extend(records);
             }
-            "400 x" if self.scheme == "otlp" => {
-                if request.len() <= 4 << 10 {
-                    script.refused_finally.extend(records.clone());
-                }
-                script.unretriable.extend(records);
-            }
+            "400 x" if self.scheme == "otlp" => script.unretriable.extend(records),
             _ => {}
         }
         let response = format!("HTTP/1.1 {status}\r\nContent-Length: {}\r\n\r\n{body}", body.len());

@@ -45,6 +45,8 @@ pub(super) struct BalancedBatch {
     pub(super) span: Span,
     /// The number of records that the batch had when `span` was set.
     span_records: u32,
+    /// Whether `span` covers all records. Until then, it starts at the time of the first.
+    pub(super) is_measured: bool,
     /// How often the batch has backed off on its own, while its queue was not paused.
     pub(super) backoffs: u32,
     /// Whether the batch has failed as a probe beyond the reordering limit.
@@ -59,14 +61,25 @@ impl BalancedBatch {
     /// Acquires the offered records.
     pub(super) fn acquire(backlog: &mut Backlog, offer: &Offer) -> Self {
         backlog.acquire(&offer.selection);
+        Self::new(offer.selection.clone(), offer.entry)
+    }
+
+    /// Returns a batch without records, which stands for a synthetic probe of `queue`.
+    pub(super) fn empty(queue: QueueKey) -> Self {
+        let selection = Selection { spool: OWN, queue, ranges: Vec::new() };
+        Self { span: Span::EMPTY, ..Self::new(selection, Entry::default()) }
+    }
+
+    fn new(selection: Selection, entry: Entry) -> Self {
         Self {
-            batch: PendingBatch::new(offer.selection.clone()),
-            entry: offer.entry,
+            batch: PendingBatch::new(selection),
+            entry,
             sequence: None,
             batches_max: usize::MAX,
             bytes_max: usize::MAX,
-            span: Span { first_ms: offer.entry.first_ms, max_ms: offer.entry.max_ms },
-            span_records: offer.entry.record_count,
+            span: Span { first_ms: entry.first_ms, max_ms: entry.max_ms },
+            span_records: entry.record_count,
+            is_measured: false,
             backoffs: 0,
             was_far_probe: false,
             is_in_doubt: false,
@@ -91,18 +104,24 @@ impl BalancedBatch {
     pub(super) fn bytes(&self) -> usize {
         let share =
             u64::from(self.entry.body_bytes) * u64::from(self.batch.selection.record_count());
-        HEADER_BYTES + (share / u64::from(self.entry.record_count)) as usize
+        HEADER_BYTES + (share / u64::from(self.entry.record_count.max(1))) as usize
     }
 
     /// Narrows `span` to the records that the batch has now, if it is long enough to matter.
     pub(super) fn measure(&mut self, cx: &mut SenderContext) {
+        let has_changed = self.span_records != self.batch.selection.record_count();
+        if self.span.length_ms() > REORDER_MS_MAX && has_changed {
+            self.read_span(cx);
+        }
+    }
+
+    /// Sets `span` from the times of all records, unless they cannot be read.
+    pub(super) fn read_span(&mut self, cx: &mut SenderContext) {
         let selection = &self.batch.selection;
-        if self.span.length_ms() > REORDER_MS_MAX
-            && self.span_records != selection.record_count()
-            && let Some(times) = cx.payloads.times(&mut cx.backlog, selection)
-        {
+        if let Some(times) = cx.payloads.times(&mut cx.backlog, selection) {
             self.span = Span { first_ms: *times.start(), max_ms: *times.end() };
             self.span_records = selection.record_count();
+            self.is_measured = true;
         }
     }
 

@@ -53,9 +53,7 @@ use crate::pipeline::sender::payload::{BuildError, Payload};
 use crate::pipeline::sender::routers::batch::{Encoding, SendAttempt};
 use crate::pipeline::sender::routers::producer::{Idempotence, ProducerIdManager, Sequence};
 use crate::pipeline::sender::routers::retry;
-use crate::pipeline::sender::routers::retry::breakers::{
-    Attempt, Breakers, FailureKind, Observation, Probe, Reach,
-};
+use crate::pipeline::sender::routers::retry::breakers::{Attempt, Breakers, Probe, Reach};
 use crate::pipeline::sender::routers::retry::{RetryInputs, Verdict};
 use crate::primitives::ids::{LaneId, Moment};
 use crate::primitives::sort;
@@ -63,7 +61,7 @@ use crate::stats::blocked::BlockedQueue;
 use crate::storage::spool::{DropReason, QueueKey, Resolution, SendState, SplitProgress};
 use crate::sys::backport;
 use batch::BalancedBatch;
-use http::{Body, Demand, HttpRules, Placement, Reserved, Standing};
+use http::{Body, Demand, HttpRules, Placement, Reserved, Standing, synthetic};
 use queue::{Candidate, HOLDING_BACKOFFS_MAX, Origin, Queue, Wait};
 
 /// The partition index of every batch. The destinations of this router have no partitions to choose
@@ -102,14 +100,6 @@ impl ReadSummary {
         let batches = view.map_or(0, |it| it.in_flight_batches);
         Self { batches, ..Self::default() }
     }
-}
-
-/// The retry policy's verdict on an attempt.
-struct Decision {
-    verdict: Verdict,
-    /// Whether rejected records are known to be at fault. They are not if the server keeps
-    /// rejecting requests that must not be retried.
-    is_proven: bool,
 }
 
 /// The result of a queue's turn to send a batch.
@@ -320,8 +310,13 @@ impl BalancedRouter {
         }
 
         while let Some(mut probe) = self.take_probe(key) {
-            let Some(candidate) = self.choose_probe(cx, &mut probe) else { continue };
-            match self.send(cx, candidate, Some(&probe)) {
+            let turn = if probe.reach == Reach::Synthetic {
+                self.send_synthetic(cx, &probe)
+            } else {
+                let Some(candidate) = self.choose_probe(cx, &mut probe) else { continue };
+                self.send(cx, candidate, Some(&probe))
+            };
+            match turn {
                 turn @ (Turn::Sent | Turn::Full) => return turn,
                 Turn::Idle | Turn::Yields | Turn::Refused => {}
             }
@@ -424,6 +419,17 @@ impl BalancedRouter {
         }
     }
 
+    fn send_synthetic(&mut self, cx: &mut SenderContext, probe: &Probe) -> Turn {
+        let pending = BalancedBatch::empty(probe.queue.clone());
+        match self.reserve(cx, &pending, Some(probe)) {
+            Ok(reserved) => {
+                self.transmit(cx, pending, &reserved, Some(probe));
+                Turn::Sent
+            }
+            Err(turn) => turn,
+        }
+    }
+
     fn put_back(&mut self, cx: &mut SenderContext, pending: BalancedBatch, origin: Origin) {
         match origin {
             Origin::Backlog => cx.backlog.give_back(&pending.batch.selection),
@@ -513,12 +519,8 @@ impl BalancedRouter {
         let Reserved { lane, server, token, batches_max, demand, .. } = *reserved;
         let key = pending.queue().clone();
 
-        if let Some(rest) = self.http.as_ref().and_then(|it| it.split_off_far(cx, &mut pending)) {
+        if let Some(rest) = self.http.as_mut().and_then(|it| it.split_off_far(cx, &mut pending)) {
             self.enqueue_rest(cx, rest);
-        }
-        let takes_first = |probe| self.http.as_ref().is_some_and(|it| it.takes_first_record(probe));
-        if probe.is_some_and(|probe| probe.is_sample && !takes_first(probe)) {
-            self.keep_last_record(cx, &mut pending);
         }
 
         let Some(payload) = build(cx, &mut pending) else {
@@ -548,19 +550,9 @@ impl BalancedRouter {
         let queue = self.queue(&key);
         queue.in_flight += 1;
         queue.last_token = token;
-        let attempt = self.breakers.start_attempt(server);
+        let attempt = self.breakers.start_attempt(cx.now, server);
         let probe = probe.map(|probe| probe.reach);
         self.in_flight.insert(token, InFlight { pending, lane, attempt, probe, body: None });
-    }
-
-    /// Reduces a batch to its last record. The others wait in the queue.
-    fn keep_last_record(&mut self, cx: &mut SenderContext, pending: &mut BalancedBatch) {
-        let records = pending.batch.selection.record_count();
-        if records > 1 && pending.is_divisible(cx) {
-            let last = pending.split_off(records - 1);
-            let rest = std::mem::replace(pending, last);
-            self.enqueue(cx, rest, Wait::Ready);
-        }
     }
 
     /// Notes the `part` of a batch that its request has taken. The other records wait in the queue.
@@ -660,9 +652,13 @@ impl BalancedRouter {
     }
 }
 
-/// Builds the bytes of a batch. Returns `None` if the spool is unavailable, or if the records are
-/// unreadable and were therefore dropped.
+/// Builds the bytes of a batch, or of a synthetic probe if it is empty. Returns `None` if the spool
+/// is unavailable, or if the records are unreadable and were therefore dropped.
 fn build(cx: &mut SenderContext, pending: &mut BalancedBatch) -> Option<Payload> {
+    if pending.is_empty() {
+        return synthetic::payload(&cx.settings, cx.pool.wall_ms());
+    }
+
     let batch = &mut pending.batch;
     let built = if cx.settings.target.scheme.is_serial {
         cx.payloads.enclose(&mut cx.backlog, &batch.selection)
@@ -718,8 +714,7 @@ impl BalancedRouter {
             && is_of_server
             && !self.breakers.is_paused(&key, server)
             && cx.pool.balancer.has_usable_sibling(lane);
-        let Decision { verdict, is_proven } =
-            self.decide(cx, &mut flight, answer, summary.batches, blames_lane);
+        let verdict = self.decide(cx, &mut flight, answer, summary.batches, blames_lane);
 
         let is_acknowledged = verdict.is_acknowledged();
         summary.is_overloaded |= verdict.is_overloaded();
@@ -734,7 +729,7 @@ impl BalancedRouter {
         }
 
         let is_paused = self.breakers.is_paused(&key, server);
-        self.apply(cx, flight.pending, verdict, is_paused, is_proven);
+        self.apply(cx, flight.pending, verdict, is_paused);
 
         // The queue keeps the reason for which it is blocked, and the time when that began.
         let queue = self.queue(&key);
@@ -763,13 +758,16 @@ impl BalancedRouter {
         mut answer: Answer,
         request_batches: usize,
         blames_lane: bool,
-    ) -> Decision {
+    ) -> Verdict {
         let InFlight { pending, attempt, probe, body, .. } = flight;
+        // The failures of one server neither drop records nor limit requests while another works.
+        let is_aside = probe.is_some() && self.breakers.is_flowing(pending.queue());
+        let is_final = !is_aside && self.breakers.is_final(pending.queue(), *attempt);
         if let Some(http) = &mut self.http {
-            // The failures of one server do not limit the requests to another that works.
-            let is_aside = probe.is_some() && self.breakers.is_flowing(pending.queue());
-            let body = body.as_ref().filter(|_| !is_aside);
-            answer = http.observe(cx, pending, *probe, body, answer);
+            http.count_rejected_probes(pending.queue(), *probe, &answer);
+            if let Some(body) = body.as_ref().filter(|_| !is_aside) {
+                answer = http.observe(cx, pending, body, answer, is_final);
+            }
         }
         pending.was_far_probe |= *probe == Some(Reach::Next);
 
@@ -786,6 +784,7 @@ impl BalancedRouter {
             is_in_doubt: false,
             is_returned: cx.is_returned(&pending.batch.selection),
             is_probe: probe.is_some(),
+            is_final,
             request_batches,
             seen: self.breakers.observations(&key, attempt.server),
             breaker_backoff: Some(self.breakers.backoff_limits()),
@@ -793,7 +792,6 @@ impl BalancedRouter {
         };
 
         let observation = retry::observe(&pending.batch, &answer, &inputs);
-        let is_unretriable = observation == Observation::Failed(FailureKind::Unretriable);
         if !blames_lane {
             self.breakers.observe(cx.now, &key, *attempt, observation);
         }
@@ -811,9 +809,9 @@ impl BalancedRouter {
         if verdict.is_acknowledged()
             && let Some(http) = &mut self.http
         {
-            http.on_accepted(pending, *probe);
+            http.on_acknowledged(cx, pending, inputs.wall_ms);
         }
-        Decision { verdict, is_proven: !is_unretriable || inputs.seen.failures == 0 }
+        verdict
     }
 
     /// Applies what a verdict means for the connection and the producer ID.
@@ -853,14 +851,13 @@ impl BalancedRouter {
     }
 
     /// Applies a verdict to the records. `is_paused` says whether their queue is paused on the
-    /// server, and `is_proven` whether rejected records are known to be at fault.
+    /// server.
     fn apply(
         &mut self,
         cx: &mut SenderContext,
         mut pending: BalancedBatch,
         verdict: Verdict,
         is_paused: bool,
-        is_proven: bool,
     ) {
         let selection = &mut pending.batch.selection;
         let mut wait = Wait::Ready;
@@ -873,7 +870,7 @@ impl BalancedRouter {
                 let unnamed =
                     selection.split_off(selection.record_count().saturating_sub(rejected));
                 cx.settle(selection.take(), None, Resolution::Delivered);
-                reject(cx, unnamed, DropReason::Rejected, Vec::new(), true);
+                reject(cx, unnamed, DropReason::Rejected, Vec::new());
             }
             Verdict::Retry(pause, _) => {
                 if pending.backoffs < HOLDING_BACKOFFS_MAX {
@@ -903,12 +900,12 @@ impl BalancedRouter {
             }
             Verdict::Divide(parts) => {
                 for (records, verdict) in parts {
-                    self.apply(cx, pending.extract(&records), verdict, is_paused, is_proven);
+                    self.apply(cx, pending.extract(&records), verdict, is_paused);
                 }
             }
             Verdict::Reject(reason, records) => {
                 let rejected = selection.extract(|record| records.contains_key(&record));
-                reject(cx, rejected, reason, records.into_values().collect(), is_proven);
+                reject(cx, rejected, reason, records.into_values().collect());
                 // A sequence number belongs to one record, or a receiver would take others for
                 // duplicates.
                 pending.sequence = None;
@@ -985,10 +982,9 @@ impl BalancedRouter {
             let answer =
                 Answer::Retriable(Retriable::new(RetryHint::Reconnect, Scope::Server, reason));
             let request_batches = batches[&flight.lane];
-            let Decision { verdict, is_proven } =
-                self.decide(cx, &mut flight, answer, request_batches, false);
+            let verdict = self.decide(cx, &mut flight, answer, request_batches, false);
             let is_paused = self.breakers.is_paused(flight.pending.queue(), server);
-            self.apply(cx, flight.pending, verdict, is_paused, is_proven);
+            self.apply(cx, flight.pending, verdict, is_paused);
         }
     }
 
@@ -1010,14 +1006,7 @@ impl BalancedRouter {
 }
 
 /// Queues rejected records to be saved as dead letters and dropped. `reasons` has the server's
-/// message for each. Unless `is_proven`, they are dropped only if their dead letters can be
-/// written.
-fn reject(
-    cx: &mut SenderContext,
-    records: Selection,
-    reason: DropReason,
-    reasons: Vec<String>,
-    is_proven: bool,
-) {
-    cx.reject(records, reason, Rejection { partition: PARTITION, reasons, is_proven });
+/// message for each.
+fn reject(cx: &mut SenderContext, records: Selection, reason: DropReason, reasons: Vec<String>) {
+    cx.reject(records, reason, Rejection { partition: PARTITION, reasons });
 }

@@ -16,6 +16,7 @@ use crate::config::Settings;
 use crate::outputs::session::{Retriable, RetryAfter};
 use crate::pipeline::backoff::Limits;
 use crate::pipeline::sender::connections::load_balancer::Target;
+use crate::pipeline::sender::routers::retry::finality::Finality;
 use crate::primitives::ids::Moment;
 use crate::primitives::vec_map::VecMap;
 use crate::storage::spool::QueueKey;
@@ -66,6 +67,7 @@ const ACCEPTED_PER_EXTRA_BATCH: usize = 16;
 pub(crate) struct Attempt {
     pub(crate) server: Target,
     number: u64,
+    started_at: Moment,
 }
 
 /// What the answer to an attempt shows about its server and queue.
@@ -79,6 +81,8 @@ pub(crate) enum Observation {
     Rejected {
         records: usize,
     },
+    /// The server has rejected the request and forbids a retry, although it accepts others.
+    FinalRejection,
     Failed(FailureKind),
 }
 
@@ -94,8 +98,6 @@ pub(crate) struct Observations {
     /// The number of records that the server has rejected since it last accepted one.
     pub(crate) rejected: usize,
     pub(crate) is_paused: bool,
-    /// Whether the queue works on any server.
-    pub(crate) is_flowing: bool,
     /// Whether errors have recently gone away on a retry. A failure is then weak evidence that a
     /// record is invalid.
     pub(crate) is_erratic: bool,
@@ -113,9 +115,8 @@ pub(crate) enum FailureKind {
     /// An invalid record may have caused the failure. The circuit breaker stops sending the queue
     /// only after a few consecutive failures.
     Suspect,
-    /// The server has rejected the request, and the protocol forbids a retry, so its records are
-    /// dropped. The queue pauses at once. It then tests the server with single records, so that a
-    /// failed test loses only one.
+    /// The server has rejected the request and forbids a retry, but may be rejecting every request.
+    /// The queue pauses at once, and tests that with [`Reach::Synthetic`].
     Unretriable,
 }
 
@@ -138,7 +139,9 @@ struct Breaker {
     retry_after: Moment,
     /// The token (attempt ID) of the test batch that is in flight, if there is one.
     probe: Option<u64>,
+    /// Whether one of the consecutive failures was of the kind `FailureKind::Unretriable`.
     is_unretriable: bool,
+    finality: Finality,
     /// Whether the last failure was of the kind `FailureKind::Unavailable`, which does not depend
     /// on the records that were sent.
     is_unavailable: bool,
@@ -154,12 +157,8 @@ impl Breaker {
     fn reach(&self, is_ordered: bool) -> Reach {
         let failures = self.failures;
         if self.is_unretriable {
-            // Bad records come in streaks, and the oldest batch follows the rejected one.
-            return match failures {
-                _ if failures.is_multiple_of(3) => Reach::Oldest,
-                _ if is_far_sample(failures) => Reach::Next,
-                _ => Reach::Near,
-            };
+            // A server can refuse the synthetic record alone, as Loki does at its limit of streams.
+            return if failures.is_multiple_of(2) { Reach::Near } else { Reach::Synthetic };
         }
 
         let awaits_oldest = is_ordered && self.is_unavailable && failures < OLDEST_PROBES_MAX;
@@ -173,14 +172,8 @@ impl Breaker {
     }
 }
 
-/// Whether the probe after this many failures, from a non-retriable rejection on, may leave
-/// [`Reach::Near`]. Such a probe follows one with the oldest batch.
-fn is_far_sample(failures: u32) -> bool {
-    failures >= FIRST_FAR_PROBE && failures % 3 == 1
-}
-
 /// How far a probe may be from the oldest batch of a queue that keeps order. In other queues,
-/// anything but `Oldest` takes the newest batch.
+/// `Near` and `Next` take the newest batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Reach {
     Oldest,
@@ -188,8 +181,10 @@ pub(crate) enum Reach {
     Near,
     /// The next record after those.
     Next,
-    /// The next step through a long streak of records that the server rejects.
-    Walk,
+    /// The newest batch, after a long streak of records that the server rejects.
+    Newest,
+    /// No batch of the queue, but a record that is made for the probe.
+    Synthetic,
 }
 
 /// Limits the size of a queue's requests after a non-retriable rejection, which drops all records
@@ -206,9 +201,6 @@ pub(crate) struct Probe {
     pub(crate) queue: QueueKey,
     pub(crate) server: Target,
     pub(crate) reach: Reach,
-    /// Whether the test batch should hold only one record. This is set after a non-retriable
-    /// rejection, so that another such rejection loses as little as possible.
-    pub(crate) is_sample: bool,
 }
 
 pub(crate) struct Breakers {
@@ -253,9 +245,14 @@ impl Breakers {
         }
     }
 
-    pub(crate) fn start_attempt(&mut self, server: Target) -> Attempt {
+    pub(crate) fn start_attempt(&mut self, now: Moment, server: Target) -> Attempt {
         self.attempts += 1;
-        Attempt { server, number: self.attempts }
+        Attempt { server, number: self.attempts, started_at: now }
+    }
+
+    /// Whether a rejection of `attempt` that forbids a retry is final.
+    pub(crate) fn is_final(&self, queue: &QueueKey, attempt: Attempt) -> bool {
+        self.get(queue, attempt.server).is_some_and(|it| it.finality.covers(attempt.started_at))
     }
 
     pub(crate) fn observations(&self, queue: &QueueKey, server: Target) -> Observations {
@@ -267,7 +264,6 @@ impl Breakers {
             failures: breaker.failures,
             rejected: breaker.rejected,
             is_paused: breaker.probe_at.is_some(),
-            is_flowing: self.is_flowing(queue),
             is_erratic: self.transient_penalty > 0,
         }
     }
@@ -348,16 +344,24 @@ impl Breakers {
                 let breaker = self.touch(now, queue, attempt.server);
                 breaker.rejected = breaker.rejected.saturating_add(records);
             }
+            Observation::FinalRejection => {
+                self.touch(now, queue, attempt.server).finality.handle_final_rejection();
+                self.start_slowly(queue);
+            }
             Observation::Failed(kind) => {
-                // A probe costs no records while another server works.
-                let is_harmless = self.is_paused(queue, attempt.server) && self.is_flowing(queue);
-                if kind == FailureKind::Unretriable && !is_harmless {
-                    let start = SlowStart { rejected_after: self.attempts, accepted_batches: 0 };
-                    self.slow_starts.insert(queue.clone(), start);
+                // The failed probe of one server does not limit the requests to another.
+                let is_aside = self.is_paused(queue, attempt.server) && self.is_flowing(queue);
+                if kind == FailureKind::Unretriable && !is_aside {
+                    self.start_slowly(queue);
                 }
                 self.record_failure(now, queue, attempt, kind);
             }
         }
+    }
+
+    fn start_slowly(&mut self, queue: &QueueKey) {
+        let start = SlowStart { rejected_after: self.attempts, accepted_batches: 0 };
+        self.slow_starts.insert(queue.clone(), start);
     }
 
     /// Applies the `Retry-After` of an error, if it has one, for at most `RETRY_AFTER_MAX`. Returns
@@ -412,7 +416,9 @@ impl Breakers {
             breaker.failures = 0;
             breaker.probe_at = None;
             breaker.probe = None;
-            breaker.is_unretriable = false;
+            if std::mem::take(&mut breaker.is_unretriable) {
+                breaker.finality.handle_accepted_probe(now);
+            }
         }
     }
 
@@ -432,7 +438,11 @@ impl Breakers {
             return;
         }
 
-        // The failures of an outage before it are no evidence of a streak of invalid records.
+        if !is_first_refusal {
+            breaker.finality = Finality::default();
+        }
+
+        // The server responds again, so the backoff of an outage before the rejection is over.
         let failures = if is_first_refusal { 1 } else { breaker.failures.saturating_add(1) };
         let pause = match kind {
             FailureKind::Suspect
@@ -457,11 +467,7 @@ impl Breakers {
                 let earlier = failures.saturating_sub(SUSPECT_FAILURES_FREE + 1);
                 Some(limits.half_jitter(earlier, &mut self.random))
             }
-            FailureKind::Unretriable
-                if failures == 1 || (self.is_ordered && is_far_sample(failures)) =>
-            {
-                Some(Duration::ZERO)
-            }
+            FailureKind::Unretriable if is_first_refusal => Some(Duration::ZERO),
             FailureKind::Unretriable | FailureKind::Unavailable | FailureKind::ItemsUnavailable => {
                 Some(self.backoff.half_jitter(failures - 1, &mut self.random))
             }
@@ -505,9 +511,8 @@ impl Breakers {
                 breaker.probe.take_if(|token| !is_in_flight(*token));
                 if at <= now && breaker.probe.is_none() && !self.throttled.contains_key(server) {
                     let server = *server;
-                    let is_sample = breaker.is_unretriable;
                     let reach = breaker.reach(self.is_ordered);
-                    due.push(Probe { queue: queue.clone(), server, reach, is_sample });
+                    due.push(Probe { queue: queue.clone(), server, reach });
                 }
             }
         }
@@ -523,11 +528,9 @@ impl Breakers {
         self.slow_starts.retain(|queue, _| self.breakers.contains_key(queue));
     }
 
-    /// Makes each paused queue's next probe due, as far as its `Retry-After` allows. A probe whose
-    /// rejection would drop a record still waits.
+    /// Makes each paused queue's next probe due, as far as its `Retry-After` allows.
     pub(crate) fn end_backoff(&mut self, now: Moment) {
-        let breakers = self.breakers.values_mut().flat_map(VecMap::values_mut);
-        for breaker in breakers.filter(|it| !it.is_unretriable) {
+        for breaker in self.breakers.values_mut().flat_map(VecMap::values_mut) {
             let earliest = now.max(breaker.retry_after);
             breaker.probe_at = breaker.probe_at.map(|at| at.min(earliest));
         }

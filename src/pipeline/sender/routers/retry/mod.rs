@@ -1,12 +1,14 @@
 //! The retry policy. A protocol classifies a response as an [`Answer`], and the functions here
 //! decide what follows, without I/O.
 //!
-//! A record is dropped only if the server identifies it as invalid, forbids a retry, or fails it
-//! when sent alone while accepting others ([`blame`]). [`decide`] returns one [`Verdict`] for every
-//! output. The circuit [`breakers`] only observe the answers, and pause queues.
+//! A record is dropped only if the server identifies it as invalid, forbids a retry while it
+//! accepts a probe ([`finality`]), or fails it when sent alone while accepting others ([`blame`]).
+//! [`decide`] returns one [`Verdict`] for every output. The circuit [`breakers`] only observe the
+//! answers, and pause queues.
 
 mod blame;
 pub(crate) mod breakers;
+mod finality;
 mod items;
 
 use std::time::Duration;
@@ -60,6 +62,8 @@ pub(crate) struct RetryInputs {
     pub(crate) is_returned: bool,
     /// Whether the attempt has tested a server on which the batch's queue is paused.
     pub(crate) is_probe: bool,
+    /// Whether a rejection that forbids a retry would be final.
+    pub(crate) is_final: bool,
     /// The number of batches that share the answer, unless they have sequence numbers.
     pub(crate) request_batches: usize,
     pub(crate) seen: Observations,
@@ -177,6 +181,7 @@ pub(crate) fn observe(batch: &PendingBatch, answer: &Answer, inputs: &RetryInput
         Answer::Renumber(_) => Observation::Accepted,
         Answer::Rejected(_) if inputs.is_numbered => Observation::Accepted,
         Answer::Rejected(rejected) => match rejected.fault {
+            Fault::Unretriable if inputs.is_final => Observation::FinalRejection,
             Fault::Unretriable => return Observation::Failed(FailureKind::Unretriable),
             Fault::Checksum => Observation::Nothing,
             Fault::Size | Fault::Records | Fault::Times | Fault::Codec => {
@@ -258,13 +263,8 @@ fn after_rejected_request(
 
     match fault {
         Fault::Checksum => reject_all(batch, DropReason::Rejected, &reason),
-        Fault::Unretriable => {
-            let has_other_server = inputs.is_probe && inputs.seen.is_flowing;
-            if has_other_server || (inputs.is_returned && !may_return) {
-                return Verdict::Retry(Duration::ZERO, refusal(reason));
-            }
-            reject_all(batch, DropReason::Rejected, &reason)
-        }
+        Fault::Unretriable if inputs.is_final => reject_all(batch, DropReason::Rejected, &reason),
+        Fault::Unretriable => Verdict::Retry(Duration::ZERO, refusal(reason)),
         // A server that calls every single record too large is misconfigured.
         Fault::Size if !inputs.is_probe || may_return => {
             bisect(batch, inputs.is_divisible, DropReason::TooLarge, &reason)

@@ -92,6 +92,43 @@ fn a_poisonous_record_neither_blocks_a_backlog_nor_makes_it_late() {
 }
 
 #[test]
+fn days_of_records_that_are_too_old_neither_block_a_backlog_nor_make_it_late() {
+    // Groups that are minutes apart, and groups that span days.
+    for (groups, group_records) in [(300, 1), (2, 150)] {
+        let rules = Rules { invalid: Failure::Status(400), ..Rules::LENIENT };
+        let mut scenario = Scenario::with_store(0, Output::Otlp, rules);
+        let backlog = Backlog { outage_ms: 1_000, span_ms: 240 * HOUR_MS, groups, group_records };
+        scenario.add_backlog(backlog, 1);
+        for (_, action) in &mut scenario.steps {
+            let Action::Log(records) = action else { unreachable!() };
+            for record in records {
+                // Loki's `reject_old_samples_max_age` is one week.
+                record.is_invalid = record.age_ms > 168 * HOUR_MS as i64 + 60_000;
+            }
+        }
+
+        // The run logs more records if the spool is not empty after 10 s.
+        let report = run::play(&scenario, false);
+        assert_eq!((report.result, report.stored), (Ok(()), 210), "{groups} groups");
+    }
+}
+
+#[test]
+fn a_store_that_rejects_every_request_for_a_while_gets_the_whole_backlog() {
+    for seed in 0..8 {
+        let mut scenario = Scenario::with_store(seed, Output::Otlp, Rules::LENIENT);
+        scenario.setup.servers = 1 + seed as usize % 2;
+        let outage_ms = 300 << seed;
+        let rejects = ServerFault::Gateway { failure: Failure::Status(400), percent: 100 };
+        scenario.fail_all(0, rejects, outage_ms);
+
+        let backlog = Backlog { outage_ms, span_ms: 6 * HOUR_MS, groups: 40, group_records: 20 };
+        scenario.add_backlog(backlog, 1);
+        assert_eq!(run::play(&scenario, false).result, Ok(()), "seed {seed}");
+    }
+}
+
+#[test]
 fn the_records_of_a_blocked_tenant_arrive_after_the_block() {
     let backlog = Backlog { outage_ms: 60_000, span_ms: 6 * HOUR_MS, groups: 40, group_records: 2 };
     for output in [Output::Otlp, Output::Http] {

@@ -13,11 +13,12 @@ use super::view::PipelineView;
 use crate::config::{ClientKind, Settings, SpoolFull, SpoolSync, StoredUrl};
 use crate::primitives::clock::Clock;
 use crate::primitives::ids::Moment;
-use crate::stats::OTHER_DESTINATION;
 use crate::stats::monitor::Monitor;
 use crate::stats::problem::ProblemKind;
+use crate::stats::{Notice, OTHER_DESTINATION};
 use crate::storage::slots::{SlotDirs, SourcesDir, volume};
 use crate::tools::cli::summary::Summary;
+use crate::tools::cli::target::warn_once;
 use crate::tools::service;
 use crate::tools::sidecar::admission::{Queue, RecordLimits, Source};
 use crate::tools::sidecar::files::{Control, Files};
@@ -223,6 +224,10 @@ impl Pipeline {
         }
 
         let health = self.client.main_health();
+        if let Some(warning) = health.notices.get(&Notice::OldRecords) {
+            warn_once(warning);
+        }
+
         if health.problems.iter().any(|problem| problem.kind == ProblemKind::Offline) {
             return;
         }

@@ -2,11 +2,15 @@
 //!
 //! A store with a time window refuses the backlog once it has accepted a much newer record, so such
 //! a queue limits its canary batches to their [`Reach`].
+//!
+//! An outage looks like a bad record at the head of the queue, and only the success of a newer
+//! record tells them apart. So probes alternate between the oldest batch and one that may overtake
+//! it anyway. At ever longer intervals, a probe takes the next record after those, at once after
+//! the oldest has failed. Without this, a bad record before a quiet hour would block its topic.
 
 use crate::pipeline::sender::backlog::Offer;
 use crate::pipeline::sender::context::SenderContext;
 use crate::pipeline::sender::routers::balanced::batch::{BalancedBatch, REORDER_MS_MAX};
-use crate::pipeline::sender::routers::balanced::http::walk::Mark;
 use crate::pipeline::sender::routers::balanced::http::window::TimeWindow;
 use crate::pipeline::sender::routers::balanced::probes::{acquire, next_offer, take};
 use crate::pipeline::sender::routers::balanced::queue::{Candidate, Queue};
@@ -38,13 +42,10 @@ pub(super) fn choose(
     let oldest_ms = window.oldest_ms().into_iter().chain(next_ms).min()?;
     let end_ms = oldest_ms.saturating_add(REORDER_MS_MAX);
 
-    let far = match *reach {
-        Reach::Next => next_record(cx, queue, key, next.as_ref(), end_ms),
-        Reach::Walk => next_step(cx, queue, key, next.as_ref(), window.walk.mark, end_ms),
-        Reach::Oldest | Reach::Near => None,
-    };
-    if far.is_some() {
-        return far;
+    if *reach == Reach::Next
+        && let Some(far) = next_record(cx, queue, key, next.as_ref(), end_ms)
+    {
+        return Some(far);
     }
 
     *reach = Reach::Near;
@@ -90,32 +91,6 @@ fn next_record(
 
     let next = next.filter(|it| is_allowed(it.selection.position(), it.entry.first_ms))?;
     Some(acquire(cx, next))
-}
-
-/// Takes the first batch beyond a walk's `mark`. A walk starts at the time `end_ms`.
-fn next_step(
-    cx: &mut SenderContext,
-    queue: &mut Queue,
-    key: &QueueKey,
-    next: Option<&Offer>,
-    mark: Option<Mark>,
-    end_ms: i64,
-) -> Option<Candidate> {
-    let next = next.map(|offer| offer.selection.position());
-    let oldest = queue.oldest_ready().into_iter().chain(next).min()?;
-    let mark = mark.unwrap_or(Mark { position: oldest, end_ms });
-
-    let ready = queue.find_ready(|it| mark.precedes(it.position(), it.span.max_ms));
-    let ready = ready.map(BalancedBatch::position);
-    let is_beyond = |it: &Offer| mark.precedes(it.selection.position(), it.entry.max_ms);
-    if let Some(next) = next
-        && let Some(offer) = cx.backlog.peek_first(key, next.max(mark.position), is_beyond)
-        && ready.is_none_or(|ready| offer.selection.position() < ready)
-    {
-        return Some(acquire(cx, &offer));
-    }
-
-    take(queue, ready?)
 }
 
 /// Whether `offer` is near the oldest record of its queue in every spool.

@@ -13,21 +13,22 @@ mod canary;
 mod requests;
 mod size_limit;
 mod sizing;
-mod walk;
+pub(super) mod synthetic;
 mod window;
 
 use std::collections::BTreeMap;
 
 use crate::config::Settings;
-use crate::outputs::session::Answer;
+use crate::outputs::session::{Answer, Fault};
 use crate::outputs::transmit::Included;
 use crate::pipeline::sender::context::SenderContext;
 use crate::pipeline::sender::options::keeps_order;
-use crate::pipeline::sender::routers::balanced::batch::BalancedBatch;
+use crate::pipeline::sender::routers::balanced::batch::{BalancedBatch, REORDER_MS_MAX};
 use crate::pipeline::sender::routers::balanced::probes;
 use crate::pipeline::sender::routers::balanced::queue::{Candidate, Queue};
 use crate::pipeline::sender::routers::retry::breakers::{Probe, Reach};
 use crate::primitives::ids::{LaneId, Moment};
+use crate::stats::Notice;
 use crate::storage::spool::QueueKey;
 use requests::Requests;
 pub(super) use requests::{Body, Demand, Reserved, Standing};
@@ -35,13 +36,29 @@ use sizing::Sizing;
 pub(super) use window::Placement;
 use window::TimeWindow;
 
+/// The number of probes in a row that a server must reject before the newest batch tests it.
+/// Without that, hours of invalid records would block the valid ones after them.
+const REJECTED_PROBES_MAX: u32 = 12;
+/// The lowest age at which a known store discards a record that it acknowledges. It is Datadog's;
+/// VictoriaLogs does that after 7 days by default.
+const DISCARDED_AFTER_HOURS: i64 = 18;
+const HOUR_MS: i64 = 60 * 60 * 1000;
+
 pub(super) struct HttpRules {
     pub(super) requests: Requests,
     sizing: Sizing,
     windows: BTreeMap<QueueKey, TimeWindow>,
+    /// How many probes of each queue were rejected since an outage, or since the server has
+    /// accepted any but the newest batch.
+    rejected_probes: BTreeMap<QueueKey, u32>,
     /// Whether a batch must wait if its timestamps are far ahead of an unacknowledged batch. False
     /// for outputs with daily indices, which accept records of any age.
     keeps_order: bool,
+    /// Whether the latest batch had old records, or none has been sent yet.
+    is_catching_up: bool,
+    /// Whether the acknowledgement of old records has yet to cause its warning. Outputs with daily
+    /// indices need none.
+    may_warn_of_age: bool,
 }
 
 impl HttpRules {
@@ -51,22 +68,22 @@ impl HttpRules {
             requests: Requests::default(),
             sizing: Sizing::new(settings),
             windows: BTreeMap::new(),
+            rejected_probes: BTreeMap::new(),
             keeps_order: keeps_order(settings),
+            is_catching_up: true,
+            may_warn_of_age: settings.target.scheme.dated.is_none(),
         })
     }
 
     /// Forgets the state of all queues but the `current` ones.
     pub(super) fn retain(&mut self, now: Moment, current: &BTreeMap<QueueKey, Queue>) {
         self.windows.retain(|key, _| current.contains_key(key));
+        self.rejected_probes.retain(|key, _| current.contains_key(key));
         self.sizing.forget_idle(now);
     }
 
     fn window(&mut self, key: &QueueKey) -> &mut TimeWindow {
         self.windows.entry(key.clone()).or_default()
-    }
-
-    fn has_bad_streak(&self, key: &QueueKey) -> bool {
-        self.windows.get(key).is_some_and(|window| window.walk.has_bad_streak)
     }
 
     /// Keeps much newer batches from overtaking `pending`, which waits in its queue.
@@ -79,16 +96,27 @@ impl HttpRules {
 
     /// Removes and returns the records of `pending` that are too far ahead for one request.
     pub(super) fn split_off_far(
-        &self,
+        &mut self,
         cx: &mut SenderContext,
         pending: &mut BalancedBatch,
     ) -> Option<BalancedBatch> {
-        if self.keeps_order { pending.split_off_far(cx) } else { None }
+        if !self.keeps_order || pending.is_empty() {
+            return None;
+        }
+
+        // A sidecar's batch has lines of several files, so its first record need not be its oldest.
+        // Reading all times is costly, and is left out while the records are recent.
+        let recent_ms = cx.pool.wall_ms() - REORDER_MS_MAX;
+        if !pending.is_measured && (self.is_catching_up || pending.span.first_ms < recent_ms) {
+            pending.read_span(cx);
+            self.is_catching_up = pending.span.first_ms < recent_ms;
+        }
+        pending.split_off_far(cx)
     }
 
     pub(super) fn on_sent(&mut self, now: Moment, pending: &BalancedBatch, reserved: &Reserved) {
         self.requests.add(now, pending.queue(), reserved);
-        if self.keeps_order {
+        if self.keeps_order && !pending.is_empty() {
             self.window(pending.queue()).hold(pending, Some(reserved.lane));
         }
     }
@@ -107,7 +135,9 @@ impl HttpRules {
 
     /// Notes that `pending` neither waits nor is in flight any longer.
     pub(super) fn release(&mut self, pending: &BalancedBatch) {
-        if let Some(window) = self.windows.get_mut(pending.queue()) {
+        if let Some(window) = self.windows.get_mut(pending.queue())
+            && !pending.is_empty()
+        {
             window.release(pending.position());
         }
     }
@@ -118,21 +148,11 @@ impl HttpRules {
 
     pub(super) fn demand(&self, pending: &BalancedBatch, probe: Option<&Probe>) -> Demand {
         let mut demand = self.sizing.demand(pending);
-        if probe.is_some_and(|probe| self.takes_first_record(probe)) {
+        // With only its first record, it is no further ahead of the oldest batch than necessary.
+        if self.keeps_order && probe.is_some_and(|probe| probe.reach == Reach::Next) {
             demand.request_bytes_max = 0;
         }
         demand
-    }
-
-    /// Whether `probe` is only the first record of its batch, so that it is no further ahead of the
-    /// oldest batch than necessary.
-    pub(super) fn takes_first_record(&self, probe: &Probe) -> bool {
-        self.keeps_order
-            && match probe.reach {
-                Reach::Oldest | Reach::Near => false,
-                Reach::Next => true,
-                Reach::Walk => probe.is_sample || !self.has_bad_streak(&probe.queue),
-            }
     }
 
     /// Takes a canary batch for `probe`, whose reach is beyond the oldest batch, and sets that
@@ -143,40 +163,66 @@ impl HttpRules {
         queue: &mut Queue,
         probe: &mut Probe,
     ) -> Option<Candidate> {
-        let keeps_order = self.keeps_order;
-        let window = self.window(&probe.queue);
-        if window.walk.is_due(probe) {
-            probe.reach = Reach::Walk;
+        if self.rejected_probes.get(&probe.queue).is_some_and(|it| *it >= REJECTED_PROBES_MAX) {
+            probe.reach = Reach::Newest;
         }
-
-        if !keeps_order {
+        if !self.keeps_order || probe.reach == Reach::Newest {
             return probes::newest(cx, queue, &probe.queue);
         }
+
+        let window = self.window(&probe.queue);
         canary::choose(cx, queue, window, &probe.queue, &mut probe.reach)
     }
 
-    /// Learns from the answer to `pending`, which was a probe if it has a `reach`. `body` is its
-    /// request, if the answer says anything about the size of that.
+    /// Notes the answer to a batch of `key`, which was a probe if it has a `reach`.
+    pub(super) fn count_rejected_probes(
+        &mut self,
+        key: &QueueKey,
+        reach: Option<Reach>,
+        answer: &Answer,
+    ) {
+        match answer {
+            Answer::Rejected(it) if reach.is_some() && it.fault != Fault::Unretriable => {
+                let count = self.rejected_probes.entry(key.clone()).or_default();
+                *count = count.saturating_add(1);
+            }
+            Answer::Rejected(_) | Answer::Regroup(_) => {}
+            Answer::Delivered(_) if reach == Some(Reach::Newest) => {}
+            _ => drop(self.rejected_probes.remove(key)),
+        }
+    }
+
+    /// Learns from the answer to `pending`, which was part of `body`. `is_final` says whether a
+    /// rejection that forbids a retry would be final.
     ///
     /// Returns the answer for the retry policy, which is `Regroup` if smaller requests come first.
     pub(super) fn observe(
         &mut self,
         cx: &SenderContext,
         pending: &mut BalancedBatch,
-        reach: Option<Reach>,
-        body: Option<&Body>,
+        body: &Body,
         answer: Answer,
+        is_final: bool,
     ) -> Answer {
-        let walk = &mut self.window(pending.queue()).walk;
-        walk.observe(pending, reach, &answer);
-        let has_bad_streak = walk.has_bad_streak;
-
-        let Some(body) = body else { return answer };
-        let must_shrink = self.sizing.record_answer(cx, pending, body, &answer, has_bad_streak);
+        let must_shrink = self.sizing.record_answer(cx, pending, body, &answer, is_final);
         if must_shrink { Answer::Regroup(usize::MAX) } else { answer }
     }
 
-    pub(super) fn on_accepted(&mut self, pending: &BalancedBatch, reach: Option<Reach>) {
-        self.window(pending.queue()).walk.handle_accepted(pending, reach);
+    /// Warns once if the server has acknowledged `pending`, although it may be too old to be kept.
+    pub(super) fn on_acknowledged(
+        &mut self,
+        cx: &mut SenderContext,
+        pending: &BalancedBatch,
+        wall_ms: i64,
+    ) {
+        let is_old = pending.span.first_ms < wall_ms - DISCARDED_AFTER_HOURS * HOUR_MS;
+        if is_old && std::mem::take(&mut self.may_warn_of_age) {
+            let warning = format!(
+                "the destination has acknowledged records that are over {DISCARDED_AFTER_HOURS} \
+                 hours old. They count as delivered, but some stores discard old records without \
+                 an error; check an export of the store with `logdrive verify -`"
+            );
+            cx.notices.insert(Notice::OldRecords, warning);
+        }
     }
 }

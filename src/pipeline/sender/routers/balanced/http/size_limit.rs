@@ -12,6 +12,10 @@
 //!   succeeded. [`Outcome::LikelyTooLarge`] makes it fall at once.
 //! * A success raises it to 2.5 times that request's size. If the previous increase has failed, the
 //!   next one waits for [`GROWTH_PAUSE`].
+//!
+//! OTLP forbids a retry after status 400, but stores also answer a large request with it. So only a
+//! small request is dropped, and the records of a larger one are sent in smaller ones. That size
+//! grows during a streak of rejections, so that the streak does not hold up the records after it.
 
 use std::time::Duration;
 
@@ -30,6 +34,13 @@ const GROWTH_PAUSE: Limits =
     Limits { shortest: Duration::from_secs(1), longest: Duration::from_secs(60) };
 /// The ratio of encoded to stored bytes that is assumed before the first request.
 const EXPANSION_AT_START: f64 = 2.0;
+/// The size up to which a rejected request is dropped, outside a streak.
+const FINAL_BYTES_MIN: usize = 4 << 10;
+/// The same in a long streak. It is far below the stores' limits on a request.
+const FINAL_BYTES_MAX: usize = 64 << 10;
+/// That size grows by this fraction of each dropped request, which bounds the share of valid
+/// records that the end of a streak can cost.
+const FINAL_GROWTH_DIVISOR: usize = 8;
 
 /// What the outcome of a request suggests about its size.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -38,6 +49,8 @@ pub(super) enum Outcome {
     /// The response came so late that a larger request might time out.
     AcceptedSlowly,
     Failed,
+    /// The server has rejected the request for its records, which are dropped.
+    Dropped,
     /// The server has called the request too large, or has not answered it.
     LikelyTooLarge,
 }
@@ -46,6 +59,8 @@ pub(super) enum Outcome {
 pub(super) struct SizeLimit {
     pub(super) bytes: usize,
     bytes_max: usize,
+    /// The size up to which a rejected request is dropped.
+    pub(super) final_bytes: usize,
     /// The size of the largest request that has succeeded.
     proven_bytes: usize,
     /// The failures since the last success that shows that their size was not the cause.
@@ -65,6 +80,7 @@ impl SizeLimit {
         Self {
             bytes: bytes_max,
             bytes_max,
+            final_bytes: FINAL_BYTES_MIN,
             proven_bytes: 0,
             failures: 0,
             failed_bytes: 0,
@@ -85,11 +101,16 @@ impl SizeLimit {
         self.expansion = encoded_bytes as f64 / stored_bytes as f64;
     }
 
-    /// Adapts the limit to the outcome of a request. Recording it again changes nothing.
+    /// Adapts the limit to the outcome of a request. It is called for each of its batches.
     pub(super) fn record(&mut self, now: Moment, body: &Body, outcome: Outcome, last_token: u64) {
+        if matches!(outcome, Outcome::Accepted | Outcome::AcceptedSlowly) {
+            self.final_bytes = FINAL_BYTES_MIN;
+        }
+
         let weight = match outcome {
             Outcome::Accepted => return self.record_success(now, body.bytes),
             Outcome::AcceptedSlowly => return self.forgive(body.bytes),
+            Outcome::Dropped => return self.record_drop(now, body.bytes),
             Outcome::Failed => 1,
             Outcome::LikelyTooLarge => FAILURES_TO_SHRINK,
         };
@@ -119,6 +140,12 @@ impl SizeLimit {
             self.grows_at = now.after(self.growth_pause.next_ceiling(GROWTH_PAUSE));
         }
         self.bytes = self.bytes.min(smaller.max(self.proven_bytes));
+    }
+
+    fn record_drop(&mut self, now: Moment, bytes: usize) {
+        self.final_bytes = FINAL_BYTES_MAX.min(self.final_bytes + bytes / FINAL_GROWTH_DIVISOR);
+        // Its size was not the cause.
+        self.record_success(now, bytes);
     }
 
     fn record_success(&mut self, now: Moment, bytes: usize) {

@@ -18,10 +18,7 @@ use crate::primitives::ids::Moment;
 use crate::primitives::vec_map::VecMap;
 use crate::storage::spool::QueueKey;
 
-/// OTLP forbids a retry after status 400, but stores also answer a large request with it. Only a
-/// request of at most this size is dropped; the records of a larger one are sent in smaller ones.
-const FINAL_BYTES_MAX: usize = 4 << 10;
-/// The same goes for a request whose records span more than this, which CloudWatch refuses.
+/// A rejected request is not dropped if its records span more than this, which CloudWatch refuses.
 const FINAL_SPAN_MS_MAX: i64 = 24 * 60 * 60 * 1000;
 /// The number of backoffs after which a batch is cut if the server throttles it but takes others.
 const THROTTLED_BACKOFFS_MAX: u32 = 5;
@@ -61,30 +58,40 @@ impl Sizing {
     /// Learns from the answer to `pending`, which was part of `body`. Returns whether its records
     /// should be sent in smaller requests instead of being judged.
     ///
-    /// `has_bad_streak` says that the server is known to refuse the queue's old records at any
-    /// size.
+    /// `is_final` says whether a rejection that forbids a retry would be final.
     pub(super) fn record_answer(
         &mut self,
         cx: &SenderContext,
         pending: &mut BalancedBatch,
         body: &Body,
         answer: &Answer,
-        has_bad_streak: bool,
+        is_final: bool,
     ) -> bool {
+        // A synthetic probe says nothing about the queue's requests.
+        if pending.is_empty() {
+            return false;
+        }
+
         let is_slow = cx.now.since(body.sent_at) >= self.slow_after;
-        let Some(outcome) = outcome(answer, pending, is_slow) else { return false };
-        self.limit(cx.now, pending.queue()).record(cx.now, body, outcome, cx.last_token);
+        let limit = self.limit(cx.now, pending.queue());
+        let is_large = body.records > 1
+            && (body.bytes > limit.final_bytes || body.span.length_ms() > FINAL_SPAN_MS_MAX);
+        let outcome = match answer {
+            Answer::Rejected(it) if it.fault == Fault::Unretriable && is_final && !is_large => {
+                Some(Outcome::Dropped)
+            }
+            _ => outcome(answer, pending, is_slow),
+        };
+        let Some(outcome) = outcome else { return false };
+        limit.record(cx.now, body, outcome, cx.last_token);
 
         if body.records <= 1 {
             return false;
         }
 
-        let is_large = body.bytes > FINAL_BYTES_MAX || body.span.length_ms() > FINAL_SPAN_MS_MAX;
         match answer {
             Answer::Rejected(Rejected { fault: Fault::Size, .. }) => {}
-            Answer::Rejected(Rejected { fault: Fault::Unretriable, .. })
-                if is_large && !has_bad_streak =>
-            {
+            Answer::Rejected(Rejected { fault: Fault::Unretriable, .. }) if is_large => {
                 // Loki keeps the valid records of such a request.
                 pending.is_in_doubt = true;
             }

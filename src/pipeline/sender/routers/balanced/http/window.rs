@@ -6,11 +6,10 @@
 //! The distance is that between the timestamps of the records. A batch that spans more than the
 //! limit is cut.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::pipeline::sender::backlog::selection::{OWN, Position};
 use crate::pipeline::sender::routers::balanced::batch::{BalancedBatch, REORDER_MS_MAX, Span};
-use crate::pipeline::sender::routers::balanced::http::walk::Walk;
 use crate::pipeline::sender::routers::balanced::queue::HOLDING_BACKOFFS_MAX;
 use crate::primitives::ids::LaneId;
 
@@ -37,7 +36,9 @@ pub(crate) enum Placement {
 pub(super) struct TimeWindow {
     /// The unacknowledged batches that limit reordering.
     holding: BTreeMap<Position, Hold>,
-    pub(super) walk: Walk,
+    /// The same by their oldest record. Workers and a sidecar's files cover the same hours, so
+    /// that is not the order of their positions.
+    by_time: BTreeSet<(i64, Position)>,
 }
 
 impl TimeWindow {
@@ -48,12 +49,16 @@ impl TimeWindow {
                 i64::from(pending.backoffs / BACKOFFS_PER_EXTENSION) * REORDER_MS_MAX;
             let first_ms = pending.span.first_ms.saturating_add(extension_ms);
             let span = Span { first_ms, ..pending.span };
+            self.release(pending.position());
             self.holding.insert(pending.position(), Hold { span, lane });
+            self.by_time.insert((first_ms, pending.position()));
         }
     }
 
     pub(super) fn release(&mut self, position: Position) {
-        self.holding.remove(&position);
+        if let Some(hold) = self.holding.remove(&position) {
+            self.by_time.remove(&(hold.span.first_ms, position));
+        }
     }
 
     /// Returns the time of the oldest batch that holds back others.
@@ -61,14 +66,11 @@ impl TimeWindow {
         Some(self.oldest_hold((OWN, u64::MAX))?.span.first_ms)
     }
 
-    /// Returns the hold before `end` with the oldest records. Each spool's first one is considered,
-    /// because the spools of workers cover the same hours.
+    /// Returns the hold before `end` with the oldest records.
     fn oldest_hold(&self, end: Position) -> Option<&Hold> {
-        let firsts = std::iter::successors(self.holding.first_key_value(), |((spool, _), _)| {
-            self.holding.range((*spool, u64::MAX)..).next()
-        });
-        let holds = firsts.take_while(|(position, _)| **position < end).map(|(_, hold)| hold);
-        holds.min_by_key(|hold| hold.span.first_ms)
+        self.holding.first_key_value().filter(|(first, _)| **first < end)?;
+        let (_, position) = self.by_time.iter().find(|(_, position)| *position < end)?;
+        self.holding.get(position)
     }
 
     pub(super) fn placement(&self, pending: &BalancedBatch) -> Placement {
