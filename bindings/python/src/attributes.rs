@@ -1,7 +1,7 @@
 //! Collects the attributes of one record.
 
 use logdrive_core::internals::record::value::{Fields, FieldsBuf, Value};
-use logdrive_core::internals::record::{is_trace_id, push_line};
+use logdrive_core::internals::record::{is_span_id, is_trace_id, push_line};
 use logdrive_core::internals::sys::backport;
 use pyo3::exceptions::PyValueError;
 use pyo3::prelude::*;
@@ -21,6 +21,8 @@ pub(crate) struct Attributes<'a> {
     fields: &'a mut FieldsBuf,
     defects: &'a mut Defects,
     sends_types: bool,
+    /// The attributes of the logger, which the record gets too.
+    bound: Fields<'a>,
 }
 
 impl<'a> Attributes<'a> {
@@ -30,7 +32,12 @@ impl<'a> Attributes<'a> {
         defects: &'a mut Defects,
         sends_types: bool,
     ) -> Self {
-        Self { fields, defects, sends_types }
+        Self { fields, defects, sends_types, bound: Fields::default() }
+    }
+
+    #[inline]
+    pub(crate) fn with_bound(self, bound: Fields<'a>) -> Self {
+        Self { bound, ..self }
     }
 
     #[inline]
@@ -143,13 +150,15 @@ impl<'a> Attributes<'a> {
     /// Adds `trace_id` and `span_id` from `ids`, a `TRACE-SPAN` string from [`crate::trace`]. Does
     /// nothing if the application has already supplied a trace ID.
     pub(crate) fn put_span(&mut self, ids: &Bound<'_, PyAny>) {
-        if self.fields().any(|(name, _)| is_trace_id(name)) {
+        let has = |is_id: fn(&[u8]) -> bool| self.fields().chain(self.bound).any(|it| is_id(it.0));
+        if has(is_trace_id) {
             return;
         }
+        let names: &[_] = if has(is_span_id) { &["trace_id"] } else { &["trace_id", "span_id"] };
 
         let Ok(ids) = Text::of(ids) else { return };
         let ids = ids.bytes().split(|byte| *byte == b'-');
-        for (name, id) in ["trace_id", "span_id"].into_iter().zip(ids) {
+        for (name, id) in names.iter().zip(ids) {
             self.fields.push(name, Value::String(id));
         }
     }

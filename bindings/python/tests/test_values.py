@@ -232,6 +232,12 @@ def test_a_server_gets_the_span_in_every_format(receiver, options):
     assert [(it.get("trace_id"), it.get("span_id")) for it in found] == [ids, ids, (None, None), ids]
 
 
+def test_a_bound_trace_id_wins_over_the_span():
+    with logdrive.Client("memory://?format=ecs") as client, span(1):
+        client.bind(trace_id="own").info("order")
+        assert [it.attributes["trace_id"] for it in client.take_records()] == ["own"]
+
+
 def test_a_line_of_text_in_a_file_gets_no_span(tmp_path):
     with logdrive.Client(f"file://{tmp_path}/out.log") as client, span(1):
         client.info("order")

@@ -62,7 +62,7 @@ impl RecordOptions {
             shows_colour: settings.all_destinations().all(is_terminal) && allows_colour(),
             sends_types: settings.sends_types(),
             sends_trace_ids: settings.sends_types()
-                || settings.all_destinations().any(Settings::is_server),
+                || settings.all_destinations().any(Settings::takes_trace_ids),
             may_flatten: settings.all_destinations().any(|it| it.target.scheme.may_flatten()),
             separates_files: settings.all_destinations().any(Settings::numbers_workers),
             full_names: settings.full_names(),

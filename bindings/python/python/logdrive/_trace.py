@@ -16,6 +16,9 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from typing import Any
 
+# Middleware is near the server's end of a traceback.
+_FRAMES_MAX = 32
+
 
 def current() -> str | None:
     """Returns the current span, or else the one that the exception being handled has left."""
@@ -51,11 +54,16 @@ def _ids(context: Any) -> str:
 
 def _of_traceback(entry: object) -> str | None:
     """A server logs an exception after the request's span has ended, but a middleware's frame is in the traceback."""
-    span = None
-    while span is None and isinstance(entry, TracebackType):
-        span = _of_frame(entry.tb_frame)
+    if not _requests.middleware_code and "opentelemetry.instrumentation" not in sys.modules:
+        return None
+
+    for _ in range(_FRAMES_MAX):
+        if not isinstance(entry, TracebackType):
+            break
+        if span := _of_frame(entry.tb_frame):
+            return span
         entry = entry.tb_next
-    return span
+    return None
 
 
 def _of_frame(frame: FrameType) -> str | None:
