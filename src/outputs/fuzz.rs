@@ -70,6 +70,7 @@ fn awaiting_response(scheme: &Scheme) -> Box<dyn Session> {
         syslog: Default::default(),
         bulk: Default::default(),
         id_field: None,
+        line_bytes_max: usize::MAX,
         http: Default::default(),
     });
     let info = ConnectionInfo {

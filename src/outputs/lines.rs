@@ -9,6 +9,7 @@ use crate::outputs::decoder::Decoder;
 use crate::outputs::documents::random_id;
 use crate::outputs::http::{self, Form, Part, Reply, Service};
 use crate::outputs::id_field;
+use crate::outputs::line_limit::write_line;
 use crate::outputs::scheme::Scheme;
 use crate::outputs::session::{Answer, Routing};
 use crate::record::json::Encoder;
@@ -31,7 +32,10 @@ pub(crate) const HTTP: Scheme = Scheme {
     makes_documents: true,
     dated: None,
     api: Some(&API),
-    connect: |options| http::connect(&options, Lines { id_field: options.id_field.clone() }),
+    connect: |options| {
+        let id_field = options.id_field.clone();
+        http::connect(&options, Lines { id_field, line_bytes_max: options.line_bytes_max })
+    },
 };
 
 pub(super) const API: HttpApi = HttpApi {
@@ -61,6 +65,7 @@ pub(super) const API: HttpApi = HttpApi {
 /// Encodes each record as one line of JSON.
 struct Lines {
     id_field: Option<String>,
+    line_bytes_max: usize,
 }
 
 impl Service for Lines {
@@ -73,15 +78,17 @@ impl Service for Lines {
         let mut decoder = Decoder::default();
         let mut encoder = Encoder::new(form.style);
         while let Some((record, entry)) = part.next(&mut decoder, out.len()) {
-            let start = out.len();
-            encoder.write(&mut out, &entry);
+            // The server may refuse a document without that field.
+            let next_id = |field| (field, part.ids.next(&record).unwrap_or_else(random_id));
+            let id = self.id_field.as_deref().map(next_id);
 
-            if let Some(field) = &self.id_field {
-                // The server may refuse a document without that field.
-                let id = part.ids.next(&record).unwrap_or_else(random_id);
-                id_field::add(&mut out, start, field, &id);
-            }
-            out.push(b'\n');
+            write_line(&mut out, &entry, self.line_bytes_max, |out, entry| {
+                let start = out.len();
+                encoder.write(out, entry);
+                if let Some((field, id)) = &id {
+                    id_field::add(out, start, field, id);
+                }
+            });
         }
         out
     }

@@ -26,6 +26,8 @@ pub(crate) mod http;
 mod id_field;
 pub(crate) mod kafka;
 #[cfg(feature = "http")]
+mod line_limit;
+#[cfg(feature = "http")]
 pub(crate) mod lines;
 pub(crate) mod local;
 pub(crate) mod options;

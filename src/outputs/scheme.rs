@@ -52,6 +52,11 @@ impl Scheme {
         self.api.is_some_and(|api| api.is_open_telemetry)
     }
 
+    /// Returns whether `record.bytes_max` also limits the line of JSON that a record becomes.
+    pub(crate) fn limits_lines(&self) -> bool {
+        self.api.is_some_and(|api| !api.is_open_telemetry)
+    }
+
     /// Returns whether the output may move a record's attributes into one string field.
     pub(crate) fn may_flatten(&self) -> bool {
         self.api.is_some_and(|api| api.may_flatten)

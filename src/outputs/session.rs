@@ -54,6 +54,8 @@ pub struct Options {
     pub bulk: BulkOptions,
     /// The field in which the `http` output sends each record's ID.
     pub id_field: Option<String>,
+    /// The limit on a line of the `http` and `elasticsearch` outputs, with its newline.
+    pub line_bytes_max: usize,
     /// The request path and query of HTTP outputs.
     pub http: HttpOptions,
 }

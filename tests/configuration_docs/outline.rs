@@ -116,7 +116,7 @@ pub const SECTIONS: &[Section] = &[
     },
     Section {
         title: "Contents of a record",
-        introduction: "See docs/stores.md for examples of each format.",
+        introduction: "See docs/file-formats.md for the fields of each format.",
         common: &[
             "format", "attributes", "record.origin", "redact", "redact.detect", "record.thread",
             "template", "passthrough", "follow.fields", "timestamps",

@@ -30,6 +30,7 @@ mod full_disk;
 mod id_field;
 mod idle;
 mod lifecycle;
+mod long_lines;
 mod network;
 mod programs;
 mod recovered_settings;

@@ -18,6 +18,7 @@ use crate::outputs::api::{HttpApi, Paths};
 use crate::outputs::decoder::Decoder;
 use crate::outputs::documents::random_id;
 use crate::outputs::http::{self, Form, Part, Reply, Service};
+use crate::outputs::line_limit::write_line;
 use crate::outputs::lines::HTTP;
 use crate::outputs::options::IndexName;
 use crate::outputs::scheme::Scheme;
@@ -86,6 +87,7 @@ struct Bulk {
     /// daily indices, 7 for monthly ones, and 0 for no date.
     date_chars: usize,
     omits_ids: bool,
+    line_bytes_max: usize,
 }
 
 fn connect(options: Options) -> Connect {
@@ -96,7 +98,8 @@ fn connect(options: Options) -> Connect {
     };
     let (target, shard_timeout) = target(&options);
     let omits_ids = options.bulk.omits_ids;
-    http::connect(&options, Bulk { target, shard_timeout, date_chars, omits_ids })
+    let line_bytes_max = options.line_bytes_max;
+    http::connect(&options, Bulk { target, shard_timeout, date_chars, omits_ids, line_bytes_max })
 }
 
 /// Returns the request target, with a `timeout` unless the URL has one, and a lower bound for that
@@ -162,11 +165,10 @@ impl Service for Bulk {
                 }
                 out.extend_from_slice(b"\"}}\n");
 
-                match *flat {
-                    Some(flat) => encoder.write_flat(&mut out, &entry, flat),
-                    None => encoder.write(&mut out, &entry),
-                }
-                out.push(b'\n');
+                write_line(&mut out, &entry, self.line_bytes_max, |out, entry| match *flat {
+                    Some(flat) => encoder.write_flat(out, entry, flat),
+                    None => encoder.write(out, entry),
+                });
             }
         }
         out

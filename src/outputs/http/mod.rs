@@ -419,6 +419,7 @@ mod tests {
             syslog: Default::default(),
             bulk: Default::default(),
             id_field: None,
+            line_bytes_max: usize::MAX,
             http: Default::default(),
         };
         connect(&options, Echo)

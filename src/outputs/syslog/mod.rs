@@ -348,6 +348,7 @@ mod tests {
             syslog: Default::default(),
             bulk: Default::default(),
             id_field: None,
+            line_bytes_max: usize::MAX,
             http: Default::default(),
         };
         let mut session = connect(options)(ConnectionInfo {

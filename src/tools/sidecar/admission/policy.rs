@@ -125,7 +125,7 @@ impl RecordLimits {
             Model::Typed
         };
         Self {
-            record_bytes: settings.ring.record_bytes_max as usize,
+            record_bytes: settings.part_bytes_max(),
             batch_bytes: settings.batch.bytes_max as usize / 10 * 9,
             escapes: settings.batch.format != Format::Text,
             model,

@@ -106,7 +106,7 @@ impl Logger {
 
     fn run(&self, queue: &Queue) -> Result<(), Box<dyn Error>> {
         let settings = self.config.settings()?;
-        let text_bytes_max = usize::try_from(settings.ring.record_bytes_max)? - ATTRIBUTES_BYTES;
+        let text_bytes_max = settings.part_bytes_max() - ATTRIBUTES_BYTES;
 
         // A panic must not close the client, which would state that the run has all lines.
         let client = ManuallyDrop::new(Client::start_as(&self.config, Start::NowAwaitingSecrets)?);

@@ -44,6 +44,7 @@ fn describe(setup: &Setup) -> Result<String, Box<dyn Error>> {
     let mut text = String::new();
     for destination in setup.values() {
         let settings = destination.client.config()?.settings()?;
+        let part_bytes_max = settings.part_bytes_max();
         let hosts = settings.target.hosts.iter().map(|(host, port)| authority(host, *port));
         let hosts = hosts.collect::<Vec<_>>().join(",");
         let spool = settings.spool.dir.unwrap_or_default();
@@ -60,8 +61,7 @@ fn describe(setup: &Setup) -> Result<String, Box<dyn Error>> {
         };
         text.push_str(&format!("{to}, spool {}\n", spool.display()));
 
-        let record_bytes_max = usize::try_from(settings.ring.record_bytes_max)?;
-        text.push_str(&preview::describe(&destination.files, record_bytes_max)?);
+        text.push_str(&preview::describe(&destination.files, part_bytes_max)?);
         if let Some(kubernetes) = &destination.kubernetes {
             let node = kubernetes.node();
             text.push_str(&format!("  pod metadata of node {node} (not in the samples)\n"));

@@ -79,8 +79,7 @@ impl Pipeline {
             config.adapt_to(ClientKind::DurableSidecar);
         }
 
-        let record_bytes_max = usize::try_from(settings.ring.record_bytes_max)?;
-        let (source, files) = Files::new(record_bytes_max, is_durable);
+        let (source, files) = Files::new(settings.part_bytes_max(), is_durable);
         let (queue, queue_source) = Queue::new(is_durable);
 
         let (sender, events) = mpsc::sync_channel(EVENTS_MAX);
