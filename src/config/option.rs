@@ -27,6 +27,7 @@ pub(super) const VARIABLE_PREFIX: &str = "LOGDRIVE_";
 pub(super) const DESTINATION_PREFIX: &str = "destination.";
 /// A command may contain a secret, and no file of a slot may make a tool run one.
 pub(super) const COMMAND: &str = "sasl.token_command";
+pub(super) const RECORD_BYTES_MAX: &str = "record.bytes_max";
 
 /// The options that differ from their defaults and are stored as they were given, by name.
 pub(super) type Given = VecMap<&'static str, String>;
@@ -60,7 +61,8 @@ impl OptionSpec {
     /// Returns whether a slot stores the option's value as it was given.
     pub(super) fn is_stored_as_given(&self) -> bool {
         match self.group {
-            "Client" | "Ring" | "Spool" => false,
+            "Client" | "Spool" => false,
+            "Ring" => self.name == RECORD_BYTES_MAX,
             "Batch" => {
                 matches!(self.name, "codec" | "format" | "batch.bytes_max" | "record.origin")
             }

@@ -13,7 +13,7 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
 use crate::config::destination::StoredUrl;
 use crate::config::headers::{HeaderTemplate, SecretSource, is_credential, selects_tenant};
-use crate::config::option::{COMMAND, Given};
+use crate::config::option::{COMMAND, Given, RECORD_BYTES_MAX};
 use crate::config::percent::decode;
 use crate::config::proxy_variables::ENVIRONMENT;
 use crate::config::settings::Settings;
@@ -43,6 +43,8 @@ pub(super) fn of(settings: &Settings, given: &Given) -> StoredUrl {
     for spec in OPTIONS {
         let Some(value) = given.get(spec.name) else { continue };
         match spec.accepts.kind {
+            // Other outputs do not apply it to spooled records.
+            _ if spec.name == RECORD_BYTES_MAX && !settings.target.scheme.limits_lines() => {}
             Kind::Path => push(&mut text, spec.name, &absolute(Path::new(value))),
             _ => push(&mut text, spec.name, value),
         }
@@ -93,6 +95,20 @@ pub(crate) fn parse(line: &str) -> Option<StoredUrl> {
 #[cfg(feature = "cli")]
 pub(crate) fn missing_option(url: &StoredUrl, settings: &Settings) -> Option<&'static str> {
     url.withheld.iter().copied().find(|option| !is_set(option, settings))
+}
+
+/// Returns the values that `settings` have for the HTTP options that `url` withholds, each as
+/// `NAME=VALUE`.
+#[cfg(feature = "cli")]
+pub(crate) fn withheld_values(url: &StoredUrl, settings: &Settings) -> Vec<String> {
+    let http = &settings.http;
+    let values = [
+        (PATH, http.request.path.as_deref()),
+        (QUERY, Some(http.request.query.as_str())),
+        (HEADERS, http.headers.as_deref()),
+    ];
+    let withheld = values.into_iter().filter(|(option, _)| url.withheld.contains(option));
+    withheld.filter_map(|(option, value)| Some(format!("{option}={}", value?))).collect()
 }
 
 fn without_options(settings: &Settings) -> String {
@@ -209,7 +225,7 @@ mod tests {
              Authorization:ApiKey ${env:KEY}",
             "https://h/insert/jsonline?_stream_fields=host,service&_msg_field=message&format=otel",
             "http://h:8123/?query=INSERT%20INTO%20logs%20FORMAT%20JSONEachRow&codec=none",
-            "elasticsearch://h/orders-{date}?pipeline=geo",
+            "elasticsearch://h/orders-{date}?pipeline=geo&record.bytes_max=900000",
             "receivers://a/t?standby=s",
             "https://h/t?sasl.mechanism=oauthbearer&sasl.token_url=https://i/token?p=a%26q=b\
              &sasl.assertion_file=/jwt&sasl.scope=a b&sasl.audience=c&proxy.url=environment",

@@ -1,7 +1,7 @@
 //! Request paths, custom headers and standby hosts, over real connections.
 
 use std::io::Write;
-use std::process::{Command, Stdio};
+use std::process::{Command, Output, Stdio};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU16, Ordering};
 use std::time::Duration;
@@ -145,6 +145,70 @@ fn drain_does_not_mix_tenants_whose_urls_differ_only_in_a_secret() {
     assert!(moved() == 0 && !format!("{listing}{message}").contains("hunter"), "{message}");
     let option = message.split_whitespace().find(|word| word.starts_with("adoption.")).unwrap();
     assert_eq!((drain(&["--set", option]).status.code(), moved()), (Some(1), 1));
+}
+
+/// Runs `drain` for the service whose `LOGDRIVE_URL` is `url`.
+fn drain_with_variable(env: &TestEnv, url: &str) -> Output {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_logdrive"));
+    command.args(["drain", "--name=shop", "--deadline=30s"]).arg(env.spool_dir());
+    command.env("LOGDRIVE_URL", url).output().unwrap()
+}
+
+/// Logs `message` to `url`, whose servers must not accept it.
+fn leave_record(env: &TestEnv, url: &str, message: &str) {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_logdrive"));
+    std::fs::write(env.file("input"), format!("{message}\n")).unwrap();
+    command.args(["run", "--set=close.deadline=300ms", "--", "cat"]).arg(env.file("input"));
+    let output = command.env("LOGDRIVE_URL", url).output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+}
+
+#[test]
+fn drain_takes_what_is_not_stored_from_the_variable_with_the_same_destination() {
+    let (env, (server, status)) = (TestEnv::new(), with_status(503));
+    let with_keys = |first: &str, second: &str| {
+        let copy = format!(
+            "destination.copy=http://{}/in/{second}&destination.copy.codec=none\
+             &destination.copy.http.headers=X-Sign:hunter3",
+            server.address
+        );
+        of_shop(&env, &url(&env, &server, &format!("table={first}&{copy}")))
+    };
+    leave_record(&env, &with_keys("hunter1", "hunter2"), "record");
+    let refused = server.requests().len();
+    status.store(200, Ordering::SeqCst);
+
+    let other = drain_with_variable(&env, &with_keys("other1", "other2"));
+    let message = String::from_utf8_lossy(&other.stderr);
+    assert!(other.status.code() == Some(1) && message.contains("is not stored"), "{other:?}");
+    assert_eq!(server.requests().len(), refused);
+
+    let own = drain_with_variable(&env, &with_keys("hunter1", "hunter2"));
+    let message = String::from_utf8_lossy(&own.stderr);
+    assert!(own.status.success() && !message.contains("hunter"), "{own:?}");
+    assert!(!message.contains("ignoring"), "{message}");
+    let accepted = server.requests().split_off(refused);
+    for (start, header) in [("POST /lines?table=hunter1\n", ""), ("POST /in/hunter2\n", "hunter3")]
+    {
+        let is_own = |it: &String| it.starts_with(start) && it.contains(header);
+        assert!(accepted.iter().any(|it| is_own(it) && it.contains("record")), "{accepted:?}");
+    }
+}
+
+#[test]
+fn drain_keeps_the_limit_on_a_line_that_the_service_has_raised() {
+    let (env, (server, status)) = (TestEnv::new(), with_status(503));
+    let copy =
+        format!("destination.copy=http://{}/copy&destination.copy.codec=none", server.address);
+    let options = format!("record.bytes_max=900000&{copy}");
+    let long = "x".repeat(400_000);
+    leave_record(&env, &of_shop(&env, &url(&env, &server, &options)), &long);
+    let refused = server.requests().len();
+    status.store(200, Ordering::SeqCst);
+
+    let output = drain_with_variable(&env, "");
+    assert!(output.status.success(), "{output:?}");
+    assert_eq!(server.requests()[refused..].iter().filter(|it| it.contains(&long)).count(), 2);
 }
 
 fn url_with_key(env: &TestEnv, server: &Endpoint, key: &str) -> String {

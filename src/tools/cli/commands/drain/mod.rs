@@ -35,7 +35,8 @@ const CLIENTS_MAX: usize = 8;
 ///
 /// Finds the orphaned spools of a service as "top" does, sends each to the destination that it was
 /// written for, with the stored options, and removes it. Credentials come from the files and
-/// variables that the service used, or from --set. Skips the spools of running processes.
+/// variables that the service used, or from --set. A path, query or header that may be secret comes
+/// from LOGDRIVE_URL, if that has the same destination. Skips the spools of running processes.
 ///
 /// With --to, sends them there instead. Records keep their topics. Those for a TLS destination are
 /// sent unencrypted only with --set adoption.insecure_cleartext=true. Each destination of a client

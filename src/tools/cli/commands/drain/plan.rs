@@ -58,9 +58,11 @@ pub(super) fn of_other_user(user: u32) -> String {
 pub(super) fn to_stored(group: &[&FoundSlot], set: &[String]) -> Result<Config, Box<dyn Error>> {
     let url = stored_url(group[0]).ok_or("its URL is not stored; pass --to URL")?;
     let not_stored = |option: &str| {
-        let advice = format!("pass --set {option}=VALUE, or --to URL");
+        let advice = format!("set LOGDRIVE_URL as the service does, or pass --set {option}=VALUE");
         format!("{option} is not stored, as it may hold a secret; {advice}").into()
     };
+
+    let set = &[&from_environment(group[0], &url), set].concat();
 
     // Without its command, the other options of such a login are invalid.
     let command = "sasl.token_command";
@@ -75,6 +77,19 @@ pub(super) fn to_stored(group: &[&FoundSlot], set: &[String]) -> Result<Config, 
         Some(option) => Err(not_stored(option)),
         None => Ok(config),
     }
+}
+
+/// Returns the options that `url` withholds, if variables such as `LOGDRIVE_URL` have the
+/// destination of `slot`, which includes a hash of its path, query and tenant.
+fn from_environment(slot: &FoundSlot, url: &StoredUrl) -> Vec<String> {
+    // The client reads the same variables, and reports an error that concerns it.
+    let Ok(Some(config)) = target::of_environment(&[]) else { return Vec::new() };
+    let (Ok(settings), Some(own)) = (config.settings(), &slot.destination) else {
+        return Vec::new();
+    };
+
+    let same = settings.all_destinations().find(|it| Destination::from(*it).shares_url(own));
+    same.map_or_else(Vec::new, |settings| stored_url::withheld_values(url, settings))
 }
 
 fn stored_url(slot: &FoundSlot) -> Option<StoredUrl> {
