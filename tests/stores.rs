@@ -5,26 +5,24 @@
 #[allow(dead_code, reason = "the other peers serve tests/interop")]
 #[path = "interop/kafka/peers.rs"]
 mod peers;
+#[path = "interop/recipes.rs"]
+mod recipes;
 mod support;
 
+use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::net::{SocketAddr, TcpStream};
 use std::process::{Command, Stdio};
 
+use logdrive::Severity;
 use serde_json::Value;
 
 use peers::Peer;
+use recipes::{MANUAL, Recipe, TRACE_ID};
 use support::peers::{peer_dir, scripts_dir, spark_submit};
 use support::process::Running;
 use support::test_env::{TestEnv, assert_same_lines};
 use support::{lines, reserved_address, wait};
-
-const MANUAL: &str = include_str!("../docs/stores.md");
-
-/// The manual's URL for `host`, pointed at `address`.
-fn recipe(host: &str, address: SocketAddr) -> String {
-    MANUAL.lines().find(|line| line.contains(host)).unwrap().replace(host, &address.to_string())
-}
 
 fn serve(command: &mut Command, address: SocketAddr) -> Running {
     let server = Running::start(command.stderr(Stdio::null()));
@@ -93,58 +91,171 @@ fn assert_round_trip(
     println!("{url}: {} lines", stored.len());
 }
 
+fn victorialogs() -> Recipe {
+    Recipe { host: "victorialogs:9428", address: reserved_address() }
+}
+
+fn start_victorialogs(env: &TestEnv, address: SocketAddr) -> Running {
+    let mut command = Command::new(peer_dir("victorialogs").join("victorialogs/victorialogs"));
+    // After the default of 5 s, a slow test would have nothing left that a kill loses.
+    command.arg("-inmemoryDataFlushInterval=1h");
+    serve(command.arg(format!("-httpListenAddr={address}")).current_dir(env.disk()), address)
+}
+
+/// Returns a URL for each HTTP output, each with a tenant of its own, and that tenant's header.
+fn victorialogs_tenants(recipe: Recipe) -> [(String, String); 3] {
+    let address = recipe.address;
+    let urls = [
+        (1, recipe.url()),
+        (2, format!("http://{address}/insert/jsonline?_msg_field=message&_time_field=@timestamp")),
+        (3, format!("elasticsearch://{address}/insert/elasticsearch/_bulk?_msg_field=message")),
+    ];
+    urls.map(|(tenant, url)| {
+        let header = format!("AccountID:{tenant}");
+        (format!("{url}&http.headers={header}"), header)
+    })
+}
+
+fn victorialogs_messages(address: SocketAddr, header: &str) -> Vec<Value> {
+    let arguments = ["-H", header, "-d", "query=* | fields _msg"];
+    query(&format!("http://{address}/select/logsql/query"), &arguments, "_msg")
+}
+
 #[test]
 fn victorialogs_stores_every_line_through_each_http_output() {
-    let (env, address) = (TestEnv::new(), reserved_address());
-    let mut command = Command::new(peer_dir("victorialogs").join("victorialogs/victorialogs"));
-    let _server =
-        serve(command.arg(format!("-httpListenAddr={address}")).current_dir(env.disk()), address);
-    assert_doctor(&env, &format!("http://{address}/insert/typo"), 1);
-    for (tenant, url) in [
-        (1, recipe("victorialogs:9428", address)),
-        (2, format!("http://{address}/insert/opentelemetry/v1/logs?topic=shop")),
-        (3, format!("elasticsearch://{address}/insert/elasticsearch/_bulk?_msg_field=message")),
-    ] {
-        let header = format!("AccountID:{tenant}");
-        let url = format!("{url}&http.headers={header}");
+    let (env, recipe) = (TestEnv::new(), victorialogs());
+    let _server = start_victorialogs(&env, recipe.address);
+    assert_doctor(&env, &format!("http://{}/insert/typo", recipe.address), 1);
+    for (url, header) in victorialogs_tenants(recipe) {
         assert_doctor(&env, &url, 0);
-        assert_round_trip(&env, &mut logdrive(&env), &url, || {
-            let arguments = ["-H", &header, "-d", "query=* | fields _msg"];
-            query(&format!("http://{address}/select/logsql/query"), &arguments, "_msg")
+        let read = || victorialogs_messages(recipe.address, &header);
+        assert_round_trip(&env, &mut logdrive(&env), &url, read);
+    }
+    recipe.assert_keeps_an_error(&env);
+}
+
+#[test]
+fn victorialogs_stores_long_records_through_each_http_output() {
+    // The server skips a line above 256 KiB, which escapes make of all but the first.
+    const SIZES_KIB: [usize; 4] = [100, 230, 256, 300];
+
+    let (env, recipe) = (TestEnv::new(), victorialogs());
+    let _server = start_victorialogs(&env, recipe.address);
+    for (url, header) in victorialogs_tenants(recipe) {
+        let client = recipes::open(&env, &url);
+        for kib in SIZES_KIB {
+            client.log(Severity::Error, r#""abcdef""#.repeat((kib << 10) / 8).as_str()).unwrap();
+        }
+        client.close(wait::TIMEOUT).unwrap();
+
+        wait::until(&url, || {
+            victorialogs_messages(recipe.address, &header).len() == SIZES_KIB.len()
         });
     }
 }
 
 #[test]
-fn clickhouse_stores_every_line() {
-    let (env, address) = (TestEnv::new(), reserved_address());
-    let (host, port, dir) = (address.ip(), address.port(), env.disk().display());
-    let config = format!(
-        "<yandex><logger/><listen_host>{host}</listen_host><http_port>{port}</http_port>\
-         <path>{dir}/data/</path><mark_cache_size>5368709120</mark_cache_size>\
-         <timezone>UTC</timezone><profiles><default/></profiles><quotas><default/></quotas>\
-         <users><default><password/><profile>default</profile><quota>default</quota>\
-         <networks><ip>127.0.0.0/8</ip></networks></default></users></yandex>"
-    );
-    fs::write(env.file("config.xml"), config).unwrap();
-    let root = peer_dir("clickhouse").join("clickhouse");
-    let libraries = ["lib", "usr/lib"]
-        .map(|dir| root.join(format!("{dir}/{}-linux-gnu", std::env::consts::ARCH)));
-    let mut command = Command::new(root.join("usr/sbin/clickhouse-server"));
-    command.env("LD_LIBRARY_PATH", std::env::join_paths(libraries).unwrap());
-    let _server =
-        serve(command.arg("-C").arg(env.file("config.xml")).current_dir(env.disk()), address);
-    let sql =
-        |text: &str| query(&format!("http://{address}/"), &["--data-binary", text], "message");
+fn verify_finds_victorialogs_complete() {
+    let (env, recipe) = (TestEnv::new(), victorialogs());
+    let _server = start_victorialogs(&env, recipe.address);
+    recipe.assert_complete(&env, 12_000);
+}
 
-    let url = recipe("clickhouse:8123", address);
+#[test]
+fn verify_counts_the_records_that_a_killed_victorialogs_has_lost() {
+    const STEP: usize = 500;
+
+    let (env, recipe) = (TestEnv::new(), victorialogs());
+    let start = || start_victorialogs(&env, recipe.address);
+    let client = recipes::open(&env, &recipe.url());
+    let mut logged = 0;
+    let mut log_more = || {
+        for number in logged..logged + STEP {
+            client.log(Severity::Info, format!("order {number}").as_str()).unwrap();
+        }
+        logged += STEP;
+    };
+
+    // A clean stop saves the first records, so the loss is in the middle of the run.
+    let server = start();
+    log_more();
+    client.flush(wait::TIMEOUT).unwrap();
+    drop(server);
+
+    // At the kill, some records are acknowledged, and others are on their way.
+    let server = start();
+    log_more();
+    client.flush(wait::TIMEOUT).unwrap();
+    log_more();
+    server.kill();
+    log_more();
+
+    // The second clean stop makes all that the store has searchable.
+    let server = start();
+    assert_eq!(client.close(wait::TIMEOUT).unwrap().dropped_total(), 0);
+    drop(server);
+    let _server = start();
+
+    let documents = recipe.export();
+    let stored = BTreeSet::from_iter(documents.iter().map(|it| it["_msg"].as_str().unwrap()));
+    let is_absent = |number: &usize| !stored.contains(format!("order {number}").as_str());
+    let absent = (0..logged).filter(is_absent).count();
+    assert!((STEP..=2 * STEP).contains(&absent), "{absent}");
+
+    let account = recipe.verify();
+    assert!(
+        account["missing"] == absent && account["verdict"] == "incomplete",
+        "{absent}: {account}"
+    );
+}
+
+fn start_clickhouse(env: &TestEnv) -> (Running, Recipe) {
+    let address = reserved_address();
+    let mut command = Command::new(peer_dir("chdb").join("chdb/bin/python"));
+    command.arg(scripts_dir().join("clickhouse.py")).arg(address.to_string()).arg(env.file("data"));
+    (serve(&mut command, address), Recipe { host: "clickhouse:8123", address })
+}
+
+/// Returns the column `message` of the result.
+fn sql(recipe: Recipe, statement: &str) -> Vec<Value> {
+    query(&format!("http://{}/", recipe.address), &["--data-binary", statement], "message")
+}
+
+fn create_table(recipe: Recipe) {
+    sql(recipe, MANUAL.split("```").find_map(|block| block.strip_prefix("sql")).unwrap());
+}
+
+#[test]
+fn clickhouse_stores_every_line_and_all_parts_of_an_error() {
+    let env = TestEnv::new();
+    let (_server, recipe) = start_clickhouse(&env);
+    let url = recipe.url();
     assert_doctor(&env, &url, 1);
-    sql(MANUAL.split("```").find_map(|block| block.strip_prefix("sql")).unwrap());
+    create_table(recipe);
     assert_doctor(&env, &url, 0);
+
+    let messages = |condition: &str| {
+        sql(recipe, &format!("SELECT message FROM logs WHERE {condition} FORMAT JSONEachRow"))
+    };
     assert_round_trip(&env, &mut logdrive(&env), &url, || {
-        sql("SELECT message FROM logs WHERE `@timestamp` > now() - 3600 AND `log.level` != '' \
-             AND `service.name` = 'shop' FORMAT JSONEachRow")
+        messages("`log.level` = 'INFO' AND `service.name` = 'shop' AND `host.name` != ''")
     });
+
+    let document = recipe.assert_keeps_an_error(&env);
+    let time = document["@timestamp"].as_str().unwrap().replace('T', " ").replace('Z', "");
+    let condition = format!(
+        "toString(`@timestamp`) = '{time}' AND `trace.id` = '{TRACE_ID}' \
+         AND JSONExtractString(document, 'error', 'stack_trace') = 'Traceback'"
+    );
+    assert_eq!(messages(&condition), ["payment failed"]);
+}
+
+#[test]
+fn verify_finds_clickhouse_complete() {
+    let env = TestEnv::new();
+    let (_server, recipe) = start_clickhouse(&env);
+    create_table(recipe);
+    recipe.assert_complete(&env, 12_000);
 }
 
 #[test]
@@ -155,7 +266,7 @@ fn the_collector_receives_every_line_by_url_and_by_otel_variables() {
         command
             .args(["otlp", &format!(r#"{{"protocols":{{"http":{{"endpoint":"{address}"}}}}}}"#)]);
         let _server = serve(command.stdout(File::create(env.file("out")).unwrap()), address);
-        let url = recipe("collector:4318", address);
+        let url = Recipe { host: "collector:4318", address }.url();
         assert_doctor(&env, &url, 0);
         assert_doctor(&env, &format!("http://{address}/shop"), 1);
         let mut ship = logdrive(&env);
@@ -198,7 +309,7 @@ fn hdfs_gets_every_line_once_through_kafka_and_a_killed_spark_job() {
     let mut java = Command::new("java");
     java.arg("-cp").arg(peer_dir("hdfs").join("hdfs/libs/*"));
     let mut hdfs = Peer::start(java.arg(scripts_dir().join("Hdfs.java")).arg(env.file("hdfs")));
-    let url = recipe("broker:9092", kafka.bootstrap.parse().unwrap());
+    let url = Recipe { host: "broker:9092", address: kafka.bootstrap.parse().unwrap() }.url();
     let to = format!("hdfs://{}/logs/shop", hdfs.bootstrap);
     let job = || {
         let mut job = spark_submit("examples/integrations/spark/job.py");

@@ -12,6 +12,7 @@ mod kafka;
 mod kubernetes;
 mod producers;
 mod proxy;
+mod recipes;
 mod sidecar;
 mod solr;
 mod syslog;

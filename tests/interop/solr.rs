@@ -9,11 +9,10 @@ use std::process::{Child, Command};
 use logdrive::{Client, Severity};
 
 use crate::elasticsearch::node::{Node, java};
+use crate::recipes::{self, Recipe};
 use crate::support::peers::{peer_dir, scripts_dir};
 use crate::support::test_env::TestEnv;
 use crate::support::{logdrive, wait};
-
-const MANUAL: &str = include_str!("../../docs/stores.md");
 
 /// Starts a node that has the collection `shop`, with its data in `dir`.
 fn start(address: SocketAddr, dir: &Path) -> Node {
@@ -36,11 +35,17 @@ fn create_collection(dir: &Path) {
     }
 }
 
-/// Returns the manual's block for Solr in `language`, pointed at `address`.
-fn recipe(language: &str, address: SocketAddr) -> String {
-    let mut blocks = MANUAL.split("```").filter_map(|block| block.strip_prefix(language));
-    let block = blocks.find(|block| block.contains("solr:8983")).unwrap();
-    block.trim().replace("solr:8983", &address.to_string())
+/// Starts a node with its data in `dir`, and prepares its collection as the manual says.
+fn prepare(dir: &Path) -> (Node, Recipe) {
+    // Solr's launcher for tests cannot listen on this process's own loopback address.
+    let address = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
+    create_collection(dir);
+    let node = start(address, dir);
+
+    let recipe = Recipe { host: "solr:8983", address };
+    let output = recipes::shell(&recipe.blocks("sh").next().unwrap());
+    assert!(output.status.success(), "{output:?}");
+    (node, recipe)
 }
 
 fn count(node: &Node, query: &str) -> usize {
@@ -52,21 +57,49 @@ fn count(node: &Node, query: &str) -> usize {
 #[test]
 fn each_record_is_one_document() {
     let env = TestEnv::new();
-    // Solr's launcher for tests cannot listen on this process's own loopback address.
-    let address = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
     let dir = env.file("solr");
-    create_collection(&dir);
-    let node = start(address, &dir);
+    let (node, recipe) = prepare(&dir);
+    let url = format!("{}&ring.dir={}", recipe.url(), env.ring_dir().display());
 
-    let mut shell = Command::new("sh");
-    let output = shell.args(["-ec", &recipe("sh", address)]).env("no_proxy", "*").output().unwrap();
-    assert!(output.status.success(), "{output:?}");
-    let url = format!("{}&ring.dir={}", recipe("text", address), env.ring_dir().display());
-
+    recipe.assert_keeps_an_error(&env);
+    with_names_of_typed_patterns(&env, recipe);
     doctor_advises_against_compression(&url);
     beside_a_rejected_record(&node, &url, "plain");
     beside_a_rejected_record(&node, &format!("{url}&update.chain=tolerant"), "tolerant");
     through_kills(&env, node, &dir, &url);
+}
+
+#[test]
+fn verify_finds_all_pages_complete() {
+    let env = TestEnv::new();
+    let (_node, recipe) = prepare(&env.file("solr"));
+    // The export has pages of 5,000.
+    recipe.assert_complete(&env, 12_000);
+}
+
+fn with_names_of_typed_patterns(env: &TestEnv, recipe: Recipe) {
+    let names = [
+        "top_p",
+        "start_dt",
+        "user_i",
+        "wait_d",
+        "plan_b",
+        "end_point",
+        "query_str",
+        "random_seed",
+        "ignored_files",
+        "two words",
+        "名前",
+    ];
+    let client = recipes::open(env, &recipe.url());
+    client.log_with(Severity::Info, "named", &names.map(|name| (name, b"n/a".as_slice()))).unwrap();
+    assert_eq!(client.close(wait::TIMEOUT).unwrap().dropped_total(), 0);
+
+    let documents = recipe.export_with("named");
+    let document = documents.iter().find(|it| it["message"][0] == "named").unwrap();
+    for name in names {
+        assert_eq!(document[name][0], "n/a", "{name}: {document}");
+    }
 }
 
 fn doctor_advises_against_compression(url: &str) {

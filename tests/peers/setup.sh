@@ -21,7 +21,7 @@ declare -A system_packages=(
     [haproxy]=haproxy
     [image]='skopeo umoci ca-certificates'
     [java]='openjdk-17-jdk-headless maven'
-    [network]='iproute2 nftables procps curl openssl'
+    [network]='iproute2 nftables procps curl jq openssl'
     [podman]='podman crun tini python3-yaml gunicorn nodejs'
     [qemu]='qemu-system-x86 qemu-utils mmdebstrap e2fsprogs iproute2 openssl tini python3-yaml'
     [rsyslog]=rsyslog
@@ -260,11 +260,10 @@ collector)
     GOPATH=$root/go GOFLAGS=-modcacherw GOTOOLCHAIN=local \
         download go build -C "$here/../../benches/collector" -buildvcs=false -o "$dir/$peer" .
     ;;
-clickhouse)
-    # The server, and the libraries that this host lacks.
-    mapfile -t libraries < <(apt-get install --simulate --no-install-recommends clickhouse-server |
-        awk '$1 == "Inst" && $2 ~ /^lib/ { print $2 }')
-    apt_unpack clickhouse-server clickhouse-common "${libraries[@]}"
+chdb)
+    # ClickHouse's own build of its engine. Debian's server is from 2018, and conda-forge has none.
+    # The dependencies only serve data frames.
+    pip_install --no-deps chdb-core==26.9.0
     ;;
 kubernetes) conda_install kubernetes-{server,client}=1.34.3 etcd=3.4.16 kubernetes-helm=4.2.0 ;;
 coredns) conda_install coredns=1.8.4 ;;

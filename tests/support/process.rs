@@ -47,6 +47,11 @@ impl Running {
     pub fn start(command: &mut Command) -> Self {
         Self(command.spawn().unwrap())
     }
+
+    /// Ends the program with SIGKILL.
+    pub fn kill(self) {
+        signal(self.0.id(), "KILL");
+    }
 }
 
 impl Drop for Running {
