@@ -4,7 +4,6 @@
 //! and the resource. A store may skip a longer line and still report success, as VictoriaLogs does
 //! above 256 KiB. So the record is truncated again, until its line fits.
 
-use crate::primitives::loss;
 use crate::record::value::{FieldsBuf, Value};
 use crate::record::{Entry, truncate};
 
@@ -15,7 +14,7 @@ const MARGIN_PERCENT: u64 = 1;
 
 /// Appends the document that `write` makes of `entry`, and a newline, in at most `bytes_max` bytes.
 ///
-/// A line stays longer only if it is a loss report, or if its resource leaves no room.
+/// A line stays longer only if its resource leaves no room.
 #[inline(always)]
 pub(super) fn write_line(
     out: &mut Vec<u8>,
@@ -44,11 +43,6 @@ fn truncated(
     bytes_max: usize,
     write: &mut dyn FnMut(&mut Vec<u8>, &Entry<'_>),
 ) -> Option<Vec<u8>> {
-    // A verifier needs all of a report's ranges.
-    if entry.fields.get(loss::HEADER_NAME).is_some() {
-        return None;
-    }
-
     // A record that the log call has truncated would otherwise be marked twice.
     let mut unmarked = FieldsBuf::unbounded();
     for (name, value) in entry.fields.filter(|field| *field != FLAG) {
@@ -154,11 +148,8 @@ mod tests {
     }
 
     #[test]
-    fn a_loss_report_and_a_line_that_cannot_fit_stay_whole() {
+    fn a_record_stays_whole_if_its_resource_leaves_no_room() {
         let long = "x".repeat(LIMIT_BYTES);
-        let report = fields(&format!(r#"{{"{}":"ranges"}}"#, loss::HEADER_NAME));
-        assert!(line(long.as_bytes(), &report, "{}", LIMIT_BYTES).contains(&long));
-
         let resource = format!(r#"{{"labels":"{long}"}}"#);
         assert!(!line(b"paid", &fields("{}"), &resource, LIMIT_BYTES).contains("truncated"));
     }

@@ -14,6 +14,9 @@ use crate::support::peers::{peer_dir, scripts_dir};
 use crate::support::test_env::TestEnv;
 use crate::support::{logdrive, wait};
 
+/// The dynamic fields of `_default` that reject or discard ordinary values. Each beats `*`.
+const TYPED_PATTERNS: &str = include_str!("../peers/solr/typed-patterns.json");
+
 /// Starts a node that has the collection `shop`, with its data in `dir`.
 fn start(address: SocketAddr, dir: &Path) -> Node {
     let mut command = java("java".as_ref());
@@ -41,6 +44,8 @@ fn prepare(dir: &Path) -> (Node, Recipe) {
     let address = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
     create_collection(dir);
     let node = start(address, dir);
+    let response = node.ask("POST /solr/shop/schema", TYPED_PATTERNS);
+    assert_eq!(response["responseHeader"]["status"], 0, "{response}");
 
     let recipe = Recipe { host: "solr:8983", address };
     let output = recipes::shell(&recipe.blocks("sh").next().unwrap());
