@@ -15,6 +15,9 @@
 use crate::outputs::session::Source;
 use crate::primitives::names::WORKER_PLACEHOLDER;
 
+/// The most consecutive digits of a file's name that are kept, as in `worker-12.log`.
+const DIGITS_MAX: usize = 2;
+
 #[derive(Default)]
 pub(super) struct Instance {
     pub(super) source: Source,
@@ -52,11 +55,35 @@ impl Instance {
         }
         if !self.file.is_empty() {
             id.push(':');
-            id.push_str(&String::from_utf8_lossy(&self.file));
+            push_path(&mut id, &String::from_utf8_lossy(&self.file));
         }
         if self.is_report {
             id.push_str("/@losses");
         }
         id
+    }
+}
+
+/// Appends `path`, with `*` for each long number in the file's name. Otherwise dates, process IDs
+/// and job numbers would add streams without end.
+fn push_path(id: &mut String, path: &str) {
+    let (dir, name) = path.split_at(path.rfind('/').unwrap_or(0));
+    id.push_str(dir);
+
+    let chars = Vec::from_iter(name.chars());
+    for part in chars.chunk_by(|one, next| one.is_ascii_digit() && next.is_ascii_digit()) {
+        id.extend(if part.len() > DIGITS_MAX { &['*'] } else { part });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn files_that_differ_only_in_a_long_number_share_a_stream() {
+        let file = b"/pods/1234/worker-12.20270106.log".to_vec();
+        let instance = Instance { file, ..Instance::default() };
+        assert_eq!(instance.suffix(None), ":/pods/1234/worker-12.*.log");
     }
 }

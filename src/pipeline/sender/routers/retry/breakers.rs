@@ -158,7 +158,11 @@ impl Breaker {
         let failures = self.failures;
         if self.is_unretriable {
             // A server can refuse the synthetic record alone, as Loki does at its limit of streams.
-            return if failures.is_multiple_of(2) { Reach::Near } else { Reach::Synthetic };
+            return match failures % 4 {
+                0 => Reach::Next,
+                2 => Reach::Near,
+                _ => Reach::Synthetic,
+            };
         }
 
         let awaits_oldest = is_ordered && self.is_unavailable && failures < OLDEST_PROBES_MAX;

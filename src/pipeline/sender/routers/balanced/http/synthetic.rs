@@ -2,8 +2,8 @@
 //!
 //! Status 400 can mean invalid records or a wrong configuration. A record of the backlog cannot
 //! tell them apart: it may be invalid too, and a much newer one would make the others late for a
-//! store with a time window. This record is valid, has the current time, and belongs to a service
-//! of its own. It has no ID, because no run has logged it.
+//! store with a time window. This record is valid, has the current time, and an instance ID that
+//! gives it a stream of its own. It has no ID, because no run has logged it.
 
 use crate::batch::merge::MergedBatch;
 use crate::batch::{Builder, Compressor, Record};
@@ -14,15 +14,17 @@ use crate::primitives::names::{HOST_NAME, RESOURCE_NAME, SERVICE_NAME, SEVERITY_
 use crate::record::stored;
 use crate::record::value::{FieldsBuf, Value};
 
-const SERVICE: &str = "logdrive_probe";
+/// The instance ID, and the service if the client has none.
+const NAME: &str = "logdrive_probe";
 const TEXT: &str = "logdrive: testing whether the store accepts records after a rejection";
 
-/// Returns a batch with the record. It has the client's attributes and codec, since a server may
-/// reject every request for one of those. Returns `None` if the codec is out of memory.
+/// Returns a batch with the record. It has the client's service, attributes and codec, since a
+/// server may reject every request for one of those. Returns `None` if the codec is out of memory.
 pub(crate) fn payload(settings: &Settings, timestamp_ms: i64) -> Option<Payload> {
     let host = host::own_name();
-    let attributes = std::iter::once((SERVICE_NAME, SERVICE))
+    let attributes = std::iter::once(("service.instance.id", NAME))
         .chain(settings.batch.common_attributes())
+        .chain([(SERVICE_NAME, NAME)])
         .chain(host.as_deref().map(|host| (HOST_NAME, host)));
     let mut resource = FieldsBuf::unbounded();
     for (name, value) in attributes {
