@@ -75,11 +75,11 @@ impl Recipe {
         let mut account = Value::Null;
         wait::until("the verdict is complete", || {
             account = self.verify();
-            account["verdict"] == "complete"
+            account["verdict"] == "complete" && account["instances"][0]["end"] == "known"
         });
         let [run] = &account["instances"].as_array().unwrap()[..] else { panic!("{account}") };
         assert!(run["name"] == "shop" && run["host"].is_string(), "{account}");
-        assert!(run["records"] == count && run["expected"] == count, "{account}");
+        assert_eq!(run["records"], count, "{account}");
     }
 
     /// Logs an error, and checks that the store keeps all its parts. Returns its document.

@@ -3,7 +3,7 @@
 use std::fs;
 use std::net::{SocketAddr, TcpStream};
 use std::process::{Child, Command};
-use std::time::Duration;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use opentelemetry_proto::tonic::collector::logs::v1::ExportLogsServiceRequest;
 use opentelemetry_proto::tonic::logs::v1::{LogRecord, ResourceLogs, ScopeLogs};
@@ -180,8 +180,8 @@ fn a_backlog_of_container_json_arrives_typed_with_the_pod_as_its_resource() {
 
 /// Returns the arguments that read two files, each with one line of this `age`.
 fn two_files(env: &TestEnv, age: Duration) -> Vec<String> {
-    let now_ms = logdrive::internals::clock::Clock::start().wall_ms();
-    let time = Duration::from_millis(now_ms.cast_unsigned()) - age;
+    #[expect(clippy::disallowed_methods, reason = "the sidecar compares with the real time")]
+    let time = SystemTime::now().duration_since(UNIX_EPOCH).unwrap() - age;
     for name in ["a.log", "b.log"] {
         let line = json!({"time": time.as_secs(), "msg": name, "file": "main.go"});
         fs::write(env.file(name), format!("{line}\n")).unwrap();

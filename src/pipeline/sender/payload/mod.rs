@@ -29,9 +29,6 @@ use crate::pipeline::sender::routers::batch::Encoding;
 use crate::storage::spool::{Frame, MIXED_KEYS, Unavailable};
 use crate::sys::backport;
 
-/// A batch whose times go back and forth is cut into parts of at least this many records.
-const MIXED_RECORDS_MIN: u32 = 256;
-
 /// The heap memory of a frame besides its records and their offsets: an [`UnpackedFrame`], its
 /// small allocations, and the spool's copy of its outcomes.
 const FRAME_OVERHEAD_BYTES: usize = size_of::<UnpackedFrame>() + 320;
@@ -393,7 +390,7 @@ impl PayloadBuilder {
     /// one of `selection`. Returns `None` if there is no such record, or if they cannot be read.
     ///
     /// Those within `span_ms` of the first record do not count, so that a batch is not cut at each
-    /// turn between two files whose clocks differ. With more clocks, a part has a minimum size.
+    /// turn between two files whose clocks differ. Nor does one that is followed by old records.
     pub(super) fn count_within(
         &mut self,
         backlog: &mut Backlog,
@@ -402,6 +399,7 @@ impl PayloadBuilder {
     ) -> Option<u32> {
         let mut count = 0;
         let mut first_ms = None;
+        let mut cut = None;
         let mut oldest_ms = i64::MAX;
         for (index, records) in selection.ranges.iter().enumerate() {
             let frame = self.load(backlog, selection, index).ok()?;
@@ -411,15 +409,19 @@ impl PayloadBuilder {
                 let time_ms = record.ok()?.timestamp_ms;
                 oldest_ms = oldest_ms.min(time_ms);
                 let from_first_ms = time_ms.saturating_sub(*first_ms.get_or_insert(time_ms));
-                let is_near_first = (-span_ms..=span_ms).contains(&from_first_ms);
-                let is_far = time_ms.saturating_sub(oldest_ms) > span_ms && !is_near_first;
-                if from_first_ms > span_ms || (is_far && count >= MIXED_RECORDS_MIN) {
-                    return Some(count);
+                if from_first_ms > span_ms {
+                    return cut.or(Some(count));
+                }
+
+                if time_ms.saturating_sub(oldest_ms) <= span_ms {
+                    cut = None;
+                } else if from_first_ms < -span_ms {
+                    cut = cut.or(Some(count));
                 }
                 count += 1;
             }
         }
-        None
+        cut
     }
 
     fn merge(
