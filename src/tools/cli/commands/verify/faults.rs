@@ -157,7 +157,8 @@ fn for_missing(drain: String, findings: &Findings) -> Vec<String> {
 
     let elsewhere = if findings.store.is_export() {
         "The store may have lost or discarded them. Check that the query has no limit, and selects \
-         each service and index of the run. They may also be in flight, or wait in a spool."
+         each service and index of the run. If it selects a period, pass --since and --until. \
+         They may also be in flight, or wait in a spool."
     } else if findings.is_kafka() {
         "They may be in a spool or in another topic, so pass the URL of each topic of the run."
     } else {

@@ -5,11 +5,12 @@
 //! An export does not say what its query or the store's retention has left out. An absent record
 //! is therefore *unchecked*, and not missing, in these cases:
 //!
-//! * It may be older than the export's oldest record of its service.
+//! * It may precede `--since`, or the oldest record of a service that has records of over a day.
 //! * The export has only the markers of its service, or only one service of a sidecar.
 //! * Its run also logs to a topic that may not have been exported.
 //!
-//! `--since` and `--name` state that the export covers that time and that service.
+//! `--since` and `--name` state that the export covers that time and that service. Without
+//! `--since`, it covers all times, since a store that is killed early loses a run's first records.
 
 pub(crate) mod document;
 pub(crate) mod lines;
@@ -228,10 +229,14 @@ impl Source for Export<'_> {
 
         let kept_ms = tally.now_ms() - RETENTION_MS_MIN;
         let from_ms = self.documents.covers_from_ms().map(|from_ms| from_ms.max(kept_ms));
+        let kept_ms = (tally.period().since_ms <= 0).then_some(kept_ms);
         let mut runs = mem::take(&mut self.found.runs);
         let has_topic = &|topic: &str| self.found.has_topic(topic);
         let has_all_services = self.found.topics.is_some();
-        runs.count(tally, &Extent { from_ms, name: self.found.name, has_all_services, has_topic });
+        runs.count(
+            tally,
+            &Extent { from_ms, kept_ms, name: self.found.name, has_all_services, has_topic },
+        );
         self.found.runs = runs;
 
         let totals = mem::take(&mut self.found.uncounted);

@@ -24,6 +24,7 @@ struct Run {
     numbers: BTreeMap<i64, Numbers>,
     oldest_ms: Option<i64>,
     has_first_record: bool,
+    has_markers: bool,
     /// Whether it has records of the service that was asked for.
     has_wanted_service: bool,
     /// Whether it has only those, although its client has another name, as a sidecar does.
@@ -34,6 +35,8 @@ struct Run {
 pub(super) struct Extent<'a> {
     /// The export has all documents from this time on, and maybe earlier ones.
     pub from_ms: Option<i64>,
+    /// If it has all times, the time since which retention has removed nothing.
+    pub kept_ms: Option<i64>,
     /// A service that it is sure to cover.
     pub name: Option<&'a str>,
     pub has_all_services: bool,
@@ -50,6 +53,7 @@ pub(super) struct Runs {
 impl Runs {
     pub(super) fn add_marker(&mut self, instance: InstanceId, topics: Option<&str>) {
         let run = self.runs.entry(instance).or_default();
+        run.has_markers = true;
         run.topics.extend(topics.into_iter().flat_map(|it| it.split(',')).map(str::to_owned));
     }
 
@@ -184,6 +188,13 @@ impl Run {
     /// Returns the time from which an absent record is absent from the store too. `oldest_ms` is
     /// the time of the oldest exported record of its service.
     fn exported_from_ms(&self, oldest_ms: Option<i64>, extent: &Extent<'_>) -> Option<i64> {
+        // Retention would have left old records. Only markers tell if an idle run had some.
+        if let Some(kept_ms) = extent.kept_ms
+            && oldest_ms.is_some_and(|oldest_ms| oldest_ms >= kept_ms)
+        {
+            return Some(if self.has_markers { kept_ms } else { i64::MIN });
+        }
+
         // Threads do not number their records in the order of time, so a cut by time is ragged.
         let margin_ms = if self.has_first_record { 0 } else { TOLERANCE_MS };
         let found_ms = oldest_ms.map(|oldest_ms| oldest_ms.saturating_add(margin_ms));

@@ -50,6 +50,9 @@ const SHOP: Run = Run {
 };
 const CART: Run = Run { instance: InstanceId([2; 16]), name: "cart", ..SHOP };
 
+/// Retention may have reached it.
+const OLD: Run = Run { start_ms: NOW_MS - 200 * HOUR_MS, ..SHOP };
+
 impl Run {
     fn time_of(self, number: u64) -> i64 {
         self.start_ms + number as i64 * STEP_MS
@@ -208,11 +211,24 @@ fn without_markers_the_verdict_is_unknown_from_the_last_record_on() {
 }
 
 #[test]
-fn an_export_that_begins_within_a_run_is_neither_a_loss_nor_complete() {
+fn the_first_records_are_missing_from_a_whole_export_unless_they_are_old() {
+    for (run, missing, unchecked) in [(SHOP, 100, 0), (OLD, 0, 100)] {
+        for documents in [run.all(), run.records()] {
+            let findings = whole(&since(&documents, run.time_of(100)));
+            assert_eq!(
+                (findings.account.missing(), findings.totals.unchecked),
+                (missing, unchecked)
+            );
+        }
+    }
+}
+
+#[test]
+fn the_export_of_a_period_is_no_loss() {
+    let period = Period { since_ms: SHOP.time_of(100), until_ms: SHOP.time_of(200) };
     for documents in [SHOP.all(), SHOP.records()] {
-        let findings = whole(&since(&documents, SHOP.time_of(100)));
+        let findings = verify(&since(&documents, period.since_ms), period, None);
         assert_eq!(findings.verdict(), Verdict::Unknown);
-        assert_eq!((findings.account.missing(), findings.totals.unchecked), (0, 100));
     }
 
     let period = Period { since_ms: SHOP.time_of(130), until_ms: NOW_MS };
@@ -232,9 +248,8 @@ fn the_first_records_are_missing_if_the_export_covers_their_time() {
 
 #[test]
 fn what_retention_may_have_removed_is_unchecked_even_if_the_markers_remain() {
-    let old = Run { start_ms: NOW_MS - 200 * HOUR_MS, ..SHOP };
     let older = Run { start_ms: NOW_MS - 300 * HOUR_MS, ..CART };
-    let documents = [without(&old.all(), old, 0..100), older.all()].concat();
+    let documents = [without(&OLD.all(), OLD, 0..100), older.all()].concat();
     let period = Period { since_ms: NOW_MS - 400 * HOUR_MS, until_ms: NOW_MS };
 
     let findings = verify(&documents, period, None);
@@ -261,7 +276,7 @@ fn a_gap_is_unchecked_if_its_run_also_logs_to_another_index() {
 
 #[test]
 fn a_gap_well_after_the_start_of_the_export_is_missing() {
-    let findings = whole(&without(&without(&SHOP.all(), SHOP, 0..20), SHOP, 50..60));
+    let findings = whole(&without(&without(&OLD.all(), OLD, 0..20), OLD, 50..60));
     assert_eq!((findings.account.missing(), findings.totals.unchecked), (10, 20));
 }
 
