@@ -377,7 +377,7 @@ mod tests {
     #[test]
     fn a_formatter_can_log() {
         let log = TestClient::silent().unwrap();
-        let noisy = crate::sys::backport::from_fn(|out| {
+        let noisy = std::fmt::from_fn(|out| {
             log.info("inner");
             out.write_str("outer")
         });

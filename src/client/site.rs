@@ -94,7 +94,7 @@ impl Site {
         let is_first = self.kinds.iter().zip(PackedKinds::of(kinds).0).all(|(word, packed)| {
             let set = |old| (old == 0 || old == packed).then_some(packed);
             // Relaxed: published by the ID.
-            word.fetch_update(Ordering::Relaxed, Ordering::Relaxed, set).is_ok()
+            word.try_update(Ordering::Relaxed, Ordering::Relaxed, set).is_ok()
         });
 
         if is_first {

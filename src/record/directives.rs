@@ -9,7 +9,6 @@ use std::str::FromStr;
 use thiserror::Error;
 
 use crate::record::Severity;
-use crate::sys::backport;
 
 /// The maximum length in bytes of a string of directives, such as `info,db=debug`.
 const DIRECTIVES_BYTES_MAX: usize = 4096;
@@ -270,7 +269,7 @@ impl FromStr for Directives {
 
         for directive in text.split(',').map(str::trim).filter(|it| !it.is_empty()) {
             directives.add(directive).map_err(|reason| {
-                let excerpt = &directive[..backport::floor_char_boundary(directive, 80)];
+                let excerpt = &directive[..directive.floor_char_boundary(80)];
                 DirectivesError(format!("`{}`: {reason}", excerpt.escape_debug()))
             })?;
             if directives.rules.len() > RULES_MAX {

@@ -6,7 +6,6 @@ use crate::record::argument::{Argument, Kind};
 use crate::record::message::{Conversion, Writer};
 use crate::record::shortcut::{Radix, Shortcut};
 use crate::record::text::Text;
-use crate::sys::backport;
 
 /// The maximum number of digits in a width or precision. More would let a record expand without
 /// bound.
@@ -103,10 +102,10 @@ impl Padded {
     pub(super) fn write(&self, text: &mut Text, argument: Argument<'_>) -> fmt::Result {
         match (argument, self.radix) {
             (Argument::Unsigned(number), Radix::LowerHex) => {
-                self.pad(text, &backport::from_fn(|out| fmt::LowerHex::fmt(&number, out)))
+                self.pad(text, &fmt::from_fn(|out| fmt::LowerHex::fmt(&number, out)))
             }
             (Argument::Unsigned(number), Radix::UpperHex) => {
-                self.pad(text, &backport::from_fn(|out| fmt::UpperHex::fmt(&number, out)))
+                self.pad(text, &fmt::from_fn(|out| fmt::UpperHex::fmt(&number, out)))
             }
             (Argument::Unsigned(number), Radix::Decimal) => self.pad(text, &number),
             (Argument::Signed(number), Radix::Decimal) => self.pad(text, &number),

@@ -8,7 +8,6 @@ use crate::primitives::sort;
 use crate::stats::SenderStats;
 use crate::stats::delivery::Delivery;
 use crate::stats::records::SenderCounts;
-use crate::sys::backport;
 
 /// The number of blocked queues that are reported. Those blocked longest are kept.
 pub(crate) const BLOCKED_QUEUES_MAX: usize = 16;
@@ -67,7 +66,7 @@ impl BlockedQueues {
         sort::by_key(&mut queues, |queue| std::cmp::Reverse(queue.blocked_for));
         queues.truncate(BLOCKED_QUEUES_MAX);
         for BlockedQueue { cause, .. } in &mut queues {
-            cause.truncate(backport::floor_char_boundary(cause, CAUSE_BYTES_MAX));
+            cause.truncate(cause.floor_char_boundary(CAUSE_BYTES_MAX));
         }
         Self { queues, taken_at }
     }

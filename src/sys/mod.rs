@@ -5,7 +5,6 @@
 //! layer, and may use no other.
 #![allow(unsafe_code)]
 
-pub(crate) mod backport;
 pub(crate) mod downcast;
 pub(crate) mod errno;
 pub(crate) mod faults;

@@ -6,7 +6,6 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use logdrive::facade::tracing::{Layer, layer};
-use logdrive::internals::sys::backport;
 use logdrive::{Client, facade};
 use tracing::{Event, Level, Metadata, Subscriber};
 use tracing_core::callsite::DefaultCallsite;
@@ -317,14 +316,14 @@ fn panic(client: &Client) {
     std::panic::set_hook(Box::new(|it| {
         tracing::error!("{}", it.payload().downcast_ref::<&str>().unwrap())
     }));
-    let log = || tracing::info!("{}", backport::from_fn(|_| panic!("broken invariant")));
+    let log = || tracing::info!("{}", std::fmt::from_fn(|_| panic!("broken invariant")));
     assert!(std::panic::catch_unwind(log).is_err());
 }
 
 fn record(client: &Client) {
     tracing_subscriber::registry().with(layer(client)).init();
     let span = tracing::info_span!("job", state = tracing::field::Empty).entered();
-    let logs = backport::from_fn(|f| {
+    let logs = std::fmt::from_fn(|f| {
         tracing::info!("while formatting");
         f.write_str("done")
     });

@@ -222,12 +222,8 @@ rust-cross)
     conda_install --no-deps rust{,-std-{"$(uname -m)"-unknown-linux-gnu,aarch64-apple-darwin,x86_64-pc-windows-msvc}}=1.96.0
     ;;
 zig) pip_install ziglang==0.13.0 cargo-zigbuild==0.24.1 ;;
-rust-oldest)
-    # The minimum version, as in Cargo.toml.
-    conda_install --no-deps rust{,-std-"$(uname -m)"-unknown-linux-gnu}=1.89.0
-    ;;
 rust-source)
-    # The standard library's source, for targets of which conda-forge has no build.
+    # The minimum version, and the standard library's source for targets of which conda-forge has no build.
     conda_install --no-deps rust{,-src,-std-"$(uname -m)"-unknown-linux-gnu}=1.96.0
     ;;
 cpp-loggers)

@@ -6,7 +6,7 @@ use logdrive_bindings::guard;
 use logdrive_core::internals::client::{AdapterApi, site as core_site};
 use logdrive_core::internals::record::site::{self, Dialect, Kind, SiteId, VALUES_MAX, Values};
 use logdrive_core::internals::record::value::{FieldsBuf, Value};
-use logdrive_core::internals::sys::{backport, sanitizers, signal_stack};
+use logdrive_core::internals::sys::{sanitizers, signal_stack};
 use logdrive_core::statement::Argument;
 use logdrive_core::{Code, Logger, Severity};
 
@@ -101,7 +101,7 @@ impl RawValues {
     #[inline(always)]
     unsafe fn new(first: *const Raw, count: usize) -> Option<Self> {
         if first.is_null() {
-            backport::cold_path();
+            std::hint::cold_path();
             if count > 0 {
                 return None;
             }
@@ -174,7 +174,7 @@ pub unsafe extern "C" fn logdrive_log_registered(
             return Ok(());
         }
 
-        backport::cold_path();
+        std::hint::cold_path();
         log_routed(logger, severity, call, core_site::Envelope::default())
     })
 }

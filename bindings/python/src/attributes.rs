@@ -2,7 +2,6 @@
 
 use logdrive_core::internals::record::value::{Fields, FieldsBuf, Value};
 use logdrive_core::internals::record::{is_span_id, is_trace_id, push_line};
-use logdrive_core::internals::sys::backport;
 use pyo3::exceptions::PyValueError;
 use pyo3::prelude::*;
 use pyo3::types::{PyBool, PyDict, PyInt, PyString};
@@ -170,7 +169,7 @@ impl<'a> Attributes<'a> {
     fn put_renamed(&mut self, name: &[u8], value: &Bound<'_, PyAny>) -> PyResult<()> {
         let prefix = if name.starts_with(RESERVED_PREFIX) { "_" } else { "" };
         let name = String::from_utf8_lossy(name);
-        let end = backport::floor_char_boundary(&name, NAME_BYTES_MAX - prefix.len());
+        let end = name.floor_char_boundary(NAME_BYTES_MAX - prefix.len());
         let name = [prefix, &name[..end]].concat();
 
         let start: String = name.chars().take(NAME_SHOWN_CHARS).collect();

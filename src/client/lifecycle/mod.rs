@@ -52,5 +52,5 @@ use std::sync::atomic::{AtomicU32, Ordering};
 fn increment_up_to(counter: &AtomicU32, max: u32) -> bool {
     let increment = |count| (count < max).then_some(count + 1);
     // Relaxed: the count guards no other data.
-    counter.fetch_update(Ordering::Relaxed, Ordering::Relaxed, increment).is_ok()
+    counter.try_update(Ordering::Relaxed, Ordering::Relaxed, increment).is_ok()
 }

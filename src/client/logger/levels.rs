@@ -447,7 +447,7 @@ impl Levels {
 
     fn change(&self, next: &dyn Fn(u64) -> u64) {
         // SeqCst: see `update_thresholds`.
-        let old = self.state.fetch_update(Ordering::SeqCst, Ordering::SeqCst, |it| Some(next(it)));
+        let old = self.state.try_update(Ordering::SeqCst, Ordering::SeqCst, |it| Some(next(it)));
         if old.is_ok_and(|old| old != next(old)) {
             self.publish();
         }

@@ -79,7 +79,7 @@ mod tests {
 
     #[test]
     fn failing_or_long_value_does_not_affect_the_others() {
-        let half = crate::sys::backport::from_fn(|f| f.write_str("half").and(Err(fmt::Error)));
+        let half = fmt::from_fn(|f| f.write_str("half").and(Err(fmt::Error)));
         let long = "1".repeat(70_000);
         for url in ["memory://", "memory://?format=otel"] {
             let log = crate::Client::open(url).unwrap();

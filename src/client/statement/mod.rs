@@ -14,8 +14,8 @@ use crate::primitives::error::Code;
 use crate::record::site::{Descriptor, Dialect, Location, TYPED_LOCATION};
 pub use crate::record::statement::Argument;
 use crate::record::value::{FieldsBuf, Value};
-pub use crate::sys::backport::cold_path;
 use crate::sys::downcast::Erased;
+pub use std::hint::cold_path;
 
 /// Builds the call-site descriptor of a logging macro call. `arguments` has one entry per format
 /// argument, and only its length is used. `names` holds the names of those arguments, followed by

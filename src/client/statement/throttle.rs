@@ -115,7 +115,7 @@ impl Throttle {
         let next = now.saturating_add(interval.as_nanos().try_into().unwrap_or(u64::MAX));
         let advance = |due: u64| (now >= due).then_some(next);
         // Relaxed: it only elects one thread.
-        self.0.fetch_update(Ordering::Relaxed, Ordering::Relaxed, advance).is_ok()
+        self.0.try_update(Ordering::Relaxed, Ordering::Relaxed, advance).is_ok()
     }
 }
 

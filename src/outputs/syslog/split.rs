@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 
 use super::parameters::{self, Parameter};
-use crate::primitives::{backport, sort};
+use crate::primitives::sort;
 
 /// The maximum number of structured data parameters in a message. syslog-ng reads only the first
 /// 255 parameters. The other 15 are left for the parameters that number the parts of a split
@@ -54,8 +54,7 @@ pub(super) fn split<'a>(whole: &'a Part<'_>, room: usize) -> Vec<Part<'a>> {
             && let Some((parameter, value, is_long)) = pending.front_mut()
             && let Some(space) = free.checked_sub(overhead(parameter))
         {
-            let length =
-                backport::floor_char_boundary(value, prefix(value.as_bytes(), space, value_size));
+            let length = value.floor_char_boundary(prefix(value.as_bytes(), space, value_size));
             if length < value.len() && (length == 0 || !*is_long) {
                 break;
             }

@@ -68,7 +68,6 @@ use crate::primitives::vec_map::VecSet;
 use crate::ring::Slice;
 use crate::stats::SenderStats;
 use crate::storage::spool::Resolution;
-use crate::sys::backport;
 use causes::Causes;
 pub(crate) use journal::Journal;
 use journal::{Key, LossCount, Subject};
@@ -347,8 +346,7 @@ impl LossTracker {
     /// Notes the outcome of the client's own `records`, some of which may be reports. `None` means
     /// that they were damaged.
     pub(crate) fn resolve(&mut self, records: Range<u64>, outcome: Option<Resolution>) {
-        for (number, Target { topic, is_refusal }) in
-            backport::extract_if(&mut self.pending, records, |_, _| true)
+        for (number, Target { topic, is_refusal }) in self.pending.extract_if(records, |_, _| true)
         {
             let refusals = u64::from(is_refusal);
             match outcome {

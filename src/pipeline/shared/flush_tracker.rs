@@ -19,7 +19,6 @@ use crate::primitives::clock;
 use crate::primitives::ids::Moment;
 use crate::primitives::range_set::RangeSet;
 use crate::storage::spool::BatchChange;
-use crate::sys::backport;
 use crate::sys::sync::event_count::EventCount;
 use crate::sys::sync::mutex::Mutex;
 
@@ -215,9 +214,7 @@ impl FlushTracker {
     fn complete(&self, mut state: MutexGuard<'_, State>) {
         let resolved = state.resolved_through;
         let mut has_completed = false;
-        while let Some((request, _)) =
-            backport::pop_front_if(&mut state.served, |(_, last)| *last <= resolved)
-        {
+        while let Some((request, _)) = state.served.pop_front_if(|(_, last)| *last <= resolved) {
             // Release: pairs with `is_complete`.
             self.completed.fetch_max(request, Ordering::Release);
             has_completed = true;

@@ -6,7 +6,6 @@
 use std::borrow::Cow;
 use std::ops::Range;
 
-use crate::primitives::backport::floor_char_boundary;
 use crate::primitives::sort;
 use crate::record::redact::REDACTED;
 use crate::record::redact::detect::{ends_with_escape, is_generated};
@@ -128,7 +127,7 @@ fn find_next(text: &str, from: usize, value: &str) -> Option<Range<usize>> {
     let mut last = first;
     loop {
         // Skipping to the last overlapping occurrence keeps the time linear.
-        let reach = floor_char_boundary(text, last + 2 * value.len() - 1);
+        let reach = text.floor_char_boundary(last + 2 * value.len() - 1);
         match text[last..reach].rfind(value) {
             Some(0) | None => return Some(first..last + value.len()),
             Some(distance) => last += distance,

@@ -26,7 +26,7 @@ impl Quota {
         let size = bytes.len().next_multiple_of(UNIT_BYTES);
         let add = |used: usize| Some(used + size).filter(|sum| *sum <= self.bytes_max);
         // Relaxed: a counter that publishes nothing.
-        self.used_bytes.fetch_update(Ordering::Relaxed, Ordering::Relaxed, add).ok()?;
+        self.used_bytes.try_update(Ordering::Relaxed, Ordering::Relaxed, add).ok()?;
         REGISTERED.intern(bytes)
     }
 }

@@ -11,7 +11,6 @@ use crate::record::site::SiteId;
 use crate::record::tag::{SiteTag, Tag};
 use crate::record::value::Fields;
 use crate::record::{self, Body, FLAG_EVENT_TIME, FLAG_STATEMENT, RecordView, Severity, Time};
-use crate::sys::backport;
 
 /// Marks an encoded statement as referring to a registered descriptor. The marker is the
 /// statement's third byte. Older versions had no descriptors, and used that byte for the syntax
@@ -227,7 +226,7 @@ fn copy(to: &mut [u8], from: &[u8]) {
 
     if from.len() > 32 {
         // Keeps the register spills around the call off the other paths.
-        backport::cold_path();
+        std::hint::cold_path();
         to.copy_from_slice(from);
     } else if from.len() >= 16 {
         ends::<16>(to, from);

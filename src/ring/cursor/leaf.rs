@@ -17,7 +17,6 @@ use crate::record::{self, Severity};
 use crate::ring::cursor::{AHEAD_BYTES, Busy, Cursor, LEAF_BYTES, Permit, TABLE};
 use crate::ring::layout;
 use crate::ring::position::SingleWriterAtomic;
-use crate::sys::backport;
 use crate::sys::faults::{self, Canary};
 use crate::sys::memory::prefetch;
 use crate::sys::signal::stack_canary::StackCanary;
@@ -177,7 +176,7 @@ impl<'a> Held<'a> {
         let pair = unsafe { &*table }.pair(key);
         let mut entry = &pair[0];
         if !serves(&entry.get(), key, severity_bit) {
-            backport::cold_path();
+            std::hint::cold_path();
             entry = &pair[1];
             if !serves(&entry.get(), key, severity_bit) {
                 return None;
@@ -185,11 +184,11 @@ impl<'a> Held<'a> {
         }
 
         let Some(cursor) = entry.get().cursor() else {
-            backport::cold_path();
+            std::hint::cold_path();
             return None;
         };
         if cursor.is_busy() {
-            backport::cold_path();
+            std::hint::cold_path();
             return None;
         }
 
@@ -198,7 +197,7 @@ impl<'a> Held<'a> {
         let permit = unsafe { &*entry.as_ptr() };
         // Until the cursor was marked, a signal handler could replace the entry.
         if !serves(permit, key, severity_bit) {
-            backport::cold_path();
+            std::hint::cold_path();
             return None;
         }
         Some(Self { permit, busy })
@@ -288,13 +287,13 @@ pub(crate) fn write<'a, const N: usize, const S: usize>(
         return Outcome::Logged;
     }
 
-    backport::cold_path();
+    std::hint::cold_path();
     Outcome::Unconfirmed(Unconfirmed(held.busy))
 }
 
 #[inline(always)]
 fn declined() -> Outcome<'static> {
-    backport::cold_path();
+    std::hint::cold_path();
     Outcome::Declined
 }
 
@@ -353,13 +352,13 @@ fn starts_readable_block(text: &[u8]) -> bool {
 
     // An empty text may have an address that is not mapped.
     if text.is_empty() || text.len() > BLOCK_BYTES {
-        backport::cold_path();
+        std::hint::cold_path();
         return false;
     }
 
     let block_end = text.as_ptr().addr().wrapping_add(BLOCK_BYTES);
     if block_end % PAGE_BYTES < BLOCK_BYTES {
-        backport::cold_path();
+        std::hint::cold_path();
         return false;
     }
     true

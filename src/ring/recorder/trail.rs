@@ -54,7 +54,7 @@ impl Queue {
     pub(super) fn push(&self, wanted: &Wanted, cause: Severity) -> bool {
         let count = |requested| (requested < TRAILS_MAX).then_some(requested + 1);
         // Relaxed: a counter.
-        let counted = self.requested.fetch_update(Ordering::Relaxed, Ordering::Relaxed, count);
+        let counted = self.requested.try_update(Ordering::Relaxed, Ordering::Relaxed, count);
         if counted.is_err() && cause != Severity::Fatal {
             return false;
         }

@@ -182,7 +182,7 @@ impl RateLimiter {
     pub(super) fn is_due(&self, now: Moment) -> bool {
         let next = |end: u64| Some(now.0 - now.0.checked_sub(end)? % WINDOW_NANOS + WINDOW_NANOS);
         // Relaxed: it only elects one thread.
-        self.window_end.fetch_update(Ordering::Relaxed, Ordering::Relaxed, next).is_ok()
+        self.window_end.try_update(Ordering::Relaxed, Ordering::Relaxed, next).is_ok()
     }
 
     pub(super) fn window_end(&self) -> Moment {
@@ -242,7 +242,7 @@ impl RateLimiter {
             let obtain = |old: u64| (old == 0 || old == key).then_some(key);
             let word = &self.buckets[index].key;
             // Relaxed: see `admits`.
-            if word.fetch_update(Ordering::Relaxed, Ordering::Relaxed, obtain).is_ok() {
+            if word.try_update(Ordering::Relaxed, Ordering::Relaxed, obtain).is_ok() {
                 return Some(index);
             }
         }

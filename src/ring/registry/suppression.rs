@@ -20,7 +20,6 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use crate::record::Severity;
 use crate::record::site::SiteId;
 use crate::ring::epoch;
-use crate::sys::backport;
 
 /// The number of places at which the search for a counter can start.
 const PLACES: usize = 4096;
@@ -58,7 +57,7 @@ impl Call {
             if state.is_open() && counter.is_for(self, stamp) {
                 return counter.add_call(state);
             }
-            backport::cold_path();
+            std::hint::cold_path();
             // A counter behind a free one is not found, and its calls then open the free one.
             if state.is_free() {
                 break;
@@ -274,7 +273,7 @@ impl SuppressionCounter {
         let mut state = seen;
         loop {
             if state.count() == State::COUNT {
-                backport::cold_path();
+                std::hint::cold_path();
                 return false;
             }
 
@@ -284,7 +283,7 @@ impl SuppressionCounter {
                 self.state.compare_exchange(state.0, next, Ordering::Release, Ordering::Relaxed);
             let Err(current) = exchanged else { return true };
 
-            backport::cold_path();
+            std::hint::cold_path();
             state = State(current);
             if !state.has_version_of(seen) {
                 return false;

@@ -11,7 +11,6 @@ use std::sync::Arc;
 use crate::storage::spool::format::{array_at, table_bytes};
 use crate::storage::spool::frame::Frame;
 use crate::storage::spool::segment_state::FrameTotals;
-use crate::sys::backport;
 
 const BUCKET_FRAMES_MAX: u64 = 256;
 /// The number of index entries (about 56 bytes each) to keep in memory. Beyond it, the entries of
@@ -310,9 +309,7 @@ impl Index {
     /// segment boundaries.
     pub(super) fn remove_segments(&mut self, records: &Range<u64>) {
         self.queues.retain(|_, queue| {
-            for (_, bucket) in
-                backport::extract_if(&mut queue.buckets, records.clone(), |_, _| true)
-            {
+            for (_, bucket) in queue.buckets.extract_if(records.clone(), |_, _| true) {
                 queue.totals.subtract(&bucket.totals);
                 self.loaded -= bucket.entries.len();
             }

@@ -4,7 +4,6 @@
 //! therefore reported as lost only when their segment is released. Until then, a recovering process
 //! can still deliver or report them.
 
-use crate::sys::backport;
 use std::collections::VecDeque;
 use std::ops::Range;
 
@@ -79,7 +78,7 @@ impl UnreadableRanges {
     /// that segment's number. Those records are now permanently lost. `released_through` is the
     /// number of the last freed segment.
     pub(crate) fn next_lost(&mut self, released_through: u64) -> Option<(u64, Range<u64>)> {
-        backport::pop_front_if(&mut self.unreported, |(segment, _)| *segment <= released_through)
+        self.unreported.pop_front_if(|(segment, _)| *segment <= released_through)
     }
 
     /// Whether no read failure is outstanding: either no read has failed, or all affected records

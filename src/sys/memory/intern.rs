@@ -109,7 +109,7 @@ impl<const UNITS: usize> Interner<UNITS> {
         // A handler that left with `siglongjmp` would leave a gap, at which readers stop.
         let _blocked = signals::block_all();
         // Relaxed: it only makes the reservations disjoint.
-        let index = self.used.fetch_update(Ordering::Relaxed, Ordering::Relaxed, reserve).ok()?;
+        let index = self.used.try_update(Ordering::Relaxed, Ordering::Relaxed, reserve).ok()?;
 
         // SAFETY: the reserved units are in bounds, belong to this call, and are not yet published.
         unsafe { self.at(index).copy_from_nonoverlapping(bytes.as_ptr(), bytes.len()) };

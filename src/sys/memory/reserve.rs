@@ -93,7 +93,7 @@ pub(in crate::sys) fn allocate(layout: Layout) -> Option<*mut u8> {
     let units_max = if left > 0 { UNITS } else { SHARED_UNITS };
     let extend = |used: u32| Some(used + (1 << size)).filter(|end| *end <= units_max);
     // Relaxed, both: new units have no earlier owner.
-    let take_new = || USED.fetch_update(Ordering::Relaxed, Ordering::Relaxed, extend).ok();
+    let take_new = || USED.try_update(Ordering::Relaxed, Ordering::Relaxed, extend).ok();
     let unit = take_free(size).or_else(take_new)?;
     Some(start().wrapping_add(unit as usize * UNIT_BYTES))
 }
@@ -114,7 +114,7 @@ pub(in crate::sys) unsafe fn free(block: *mut u8, layout: Layout) {
         Some(with_link(head, Link::to(unit as u32)))
     };
     // Release: pairs with `take_free`. Relaxed: a failure reads nothing.
-    let _always = FREE[size].fetch_update(Ordering::Release, Ordering::Relaxed, push);
+    let _always = FREE[size].try_update(Ordering::Release, Ordering::Relaxed, push);
 }
 
 fn take_free(size: usize) -> Option<u32> {
@@ -124,7 +124,7 @@ fn take_free(size: usize) -> Option<u32> {
         Some(with_link(head, Link(NEXT[unit as usize].load(Ordering::Relaxed))))
     };
     // Acquire, both: pairs with `free`.
-    let head = FREE[size].fetch_update(Ordering::Acquire, Ordering::Acquire, pop).ok()?;
+    let head = FREE[size].try_update(Ordering::Acquire, Ordering::Acquire, pop).ok()?;
     Link(head as u32).index()
 }
 

@@ -10,9 +10,9 @@ use std::sync::atomic::{AtomicBool, AtomicPtr, AtomicU64, Ordering};
 
 use memmap2::MmapOptions;
 
+use crate::sys::faults;
 use crate::sys::faults::Canary;
 use crate::sys::os::{self, Advice};
-use crate::sys::{backport, faults};
 
 /// The contents of a memory page that the kernel fills with zeros in a forked child
 /// (`MADV_WIPEONFORK`).
@@ -65,7 +65,7 @@ pub(crate) fn wiped_word() -> &'static AtomicU64 {
 #[inline(always)]
 pub(crate) fn wiped_value() -> u64 {
     let Some(page) = mapped_page() else {
-        backport::cold_path();
+        std::hint::cold_path();
         return 0;
     };
     // Relaxed: a caller that needs an order loads the word itself.

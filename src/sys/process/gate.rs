@@ -128,7 +128,7 @@ fn take_request_pause() -> bool {
     let take = |left: usize| left.checked_sub(1);
     // SeqCst: see `add_request`.
     REQUESTS.load(Ordering::SeqCst) > 0
-        && REQUEST_PAUSES.fetch_update(Ordering::SeqCst, Ordering::SeqCst, take).is_ok()
+        && REQUEST_PAUSES.try_update(Ordering::SeqCst, Ordering::SeqCst, take).is_ok()
 }
 
 fn enter() {

@@ -49,7 +49,7 @@ impl<T> AtomicArc<T> {
 
         let enter = |readers| Some(fork::generation() << COUNT_BITS | (count_in(readers) + 1));
         // SeqCst, all: either a writer sees this reader, or the reader sees the new value.
-        let _always = self.readers.fetch_update(Ordering::SeqCst, Ordering::SeqCst, enter);
+        let _always = self.readers.try_update(Ordering::SeqCst, Ordering::SeqCst, enter);
         let value = self.value.load(Ordering::SeqCst);
         let shared = if value.is_null() {
             None

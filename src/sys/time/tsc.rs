@@ -10,10 +10,7 @@ mod counter {
     /// Whether [`ticks`] counts at one constant rate on all cores (CPUID 80000007H, EDX bit 8;
     /// Intel SDM vol. 3 §18.17.1, AMD APM vol. 3 "Invariant TSC").
     pub(crate) fn is_invariant() -> bool {
-        #[allow(unused_unsafe, reason = "the function is safe since Rust 1.94")]
-        // SAFETY: every x86-64 processor has the instruction.
-        let cpuid = |leaf| unsafe { __cpuid(leaf) };
-        cpuid(0x8000_0000).eax >= 0x8000_0007 && cpuid(0x8000_0007).edx & (1 << 8) != 0
+        __cpuid(0x8000_0000).eax >= 0x8000_0007 && __cpuid(0x8000_0007).edx & (1 << 8) != 0
     }
 
     /// The counter's value; only meaningful where [`is_invariant`].

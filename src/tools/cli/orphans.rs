@@ -19,7 +19,6 @@ use crate::primitives::ids::Moment;
 use crate::primitives::plural::counted;
 use crate::storage::slots::claim::{self, Claim, Claimant};
 use crate::storage::slots::{self, Contents, ForeignBacklog, FoundSlot, Owner, Scan, SlotDirs};
-use crate::sys::backport;
 use crate::tools::cli::finder::{self, Finder};
 use crate::{Client, Config, InstanceId};
 
@@ -163,7 +162,7 @@ impl OrphanRecovery {
     }
 
     fn close_if(&mut self, is_done: fn(&Client) -> bool) {
-        for (_, client) in backport::extract_if(&mut self.clients, .., |_, it| is_done(it)) {
+        for (_, client) in self.clients.extract_if(.., |_, it| is_done(it)) {
             // A slot adopted since the check is orphaned again, and a later scan finds it.
             let _rest = client.close(CLOSE_DEADLINE);
         }

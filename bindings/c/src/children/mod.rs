@@ -317,7 +317,7 @@ pub(crate) fn free(handle: usize) -> Result<(), Code> {
     let child = get(handle)?;
     let one_less = |owners: usize| owners.checked_sub(1);
     // Relaxed: a counter that publishes nothing.
-    let owners = child.owners.fetch_update(Ordering::Relaxed, Ordering::Relaxed, one_less);
+    let owners = child.owners.try_update(Ordering::Relaxed, Ordering::Relaxed, one_less);
     owners.or(Err(Code::Closed))?;
 
     // Only pinned children have several owners. A concurrent use can only make a new one used.

@@ -7,7 +7,6 @@ use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use logdrive::internals::client::{ClientExt, SharedHandle};
-use logdrive::internals::sys::backport;
 use logdrive::{Code, Logger};
 use logdrive_bindings::client::OpenClient;
 use logdrive_bindings::recent;
@@ -98,7 +97,7 @@ pub(crate) fn remove_client(owner: i64) -> Result<OpenClient, Code> {
         Entry::Client(_) => *handle == owner,
         Entry::SharedHandle { client, .. } | Entry::Logger { client, .. } => *client == owner,
     };
-    let gone = backport::extract_if(&mut table.entries, .., is_of_owner);
+    let gone = Vec::from_iter(table.entries.extract_if(.., is_of_owner));
 
     // Dropped outside the lock, because the last clone of a logger may unmap its arena.
     drop(table);

@@ -6,7 +6,6 @@ use tracing_core::field::Visit;
 use tracing_core::{Event, Field};
 
 use crate::client::facade::adapter::Site;
-use crate::sys::backport;
 
 /// The maximum length of a target, module or path. Of a longer path, the end is kept.
 const TEXT_BYTES_MAX: usize = 256;
@@ -44,10 +43,10 @@ impl BridgedSite {
 
 impl Visit for BridgedSite {
     fn record_str(&mut self, field: &Field, value: &str) {
-        let start = || &value[..backport::floor_char_boundary(value, TEXT_BYTES_MAX)];
+        let start = || &value[..value.floor_char_boundary(TEXT_BYTES_MAX)];
         let end = || {
             let excess = value.len().saturating_sub(TEXT_BYTES_MAX);
-            &value[backport::ceil_char_boundary(value, excess)..]
+            &value[value.ceil_char_boundary(excess)..]
         };
 
         match field.name() {

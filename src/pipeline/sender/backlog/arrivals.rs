@@ -6,7 +6,6 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use crate::primitives::ids::Moment;
-use crate::sys::backport;
 
 /// The most samples that are kept. At the limit, the resolution is halved.
 const SAMPLES_MAX: usize = 1024;
@@ -50,7 +49,7 @@ impl Arrivals {
     /// Forgets the records below the number `oldest`, or all of them if it is `None`.
     pub(crate) fn forget_before(&mut self, oldest: Option<u64>) {
         let is_resolved = |sample: &mut Sample| oldest.is_none_or(|oldest| sample.end <= oldest);
-        while backport::pop_front_if(&mut self.samples, is_resolved).is_some() {}
+        while self.samples.pop_front_if(is_resolved).is_some() {}
         if self.samples.is_empty() {
             self.halvings = 0;
         }

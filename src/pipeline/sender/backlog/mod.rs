@@ -49,7 +49,6 @@ use crate::storage::spool::{
     DropReason, Entry, Frame, QueueClass, QueueInfo, QueueKey, Queueing, Reader, Resolution,
     Totals, Unavailable,
 };
-use crate::sys::backport;
 
 /// With `spool.order=fresh_first`, recent records are sent before older ones. A record counts as
 /// recent for at least one and at most two of these intervals after it enters the spool.
@@ -552,8 +551,8 @@ impl Backlog {
     ) -> Vec<SpoolHandle> {
         let is_done =
             |_: &SpoolId, spool: &mut Spool| spool.drained().is_some_and(|it| !is_needed(it));
-        let drained = backport::extract_if(&mut self.spools, ..OWN, is_done);
-        drained.into_iter().filter_map(|(_, spool)| spool.into_source()).collect()
+        let drained = self.spools.extract_if(..OWN, is_done);
+        drained.filter_map(|(_, spool)| spool.into_source()).collect()
     }
 
     /// Returns whether the queues of every spool are known.

@@ -27,7 +27,6 @@ use crate::pipeline::sender::payload::ratio::CompressionRatio;
 use crate::pipeline::sender::payload::window::{Charge, Footprint, Window};
 use crate::pipeline::sender::routers::batch::Encoding;
 use crate::storage::spool::{Frame, MIXED_KEYS, Unavailable};
-use crate::sys::backport;
 
 /// The heap memory of a frame besides its records and their offsets: an [`UnpackedFrame`], its
 /// small allocations, and the spool's copy of its outcomes.
@@ -479,9 +478,7 @@ impl PayloadBuilder {
         let unpacked = Arc::new(unpacked);
 
         // Only the latest frame without mixed keys is cached, as it may yield several dead letters.
-        if let Some((other, _)) =
-            backport::pop_back_if(&mut self.recent, |(_, is_mixed)| !*is_mixed)
-        {
+        if let Some((other, _)) = self.recent.pop_back_if(|(_, is_mixed)| !*is_mixed) {
             self.recent_footprint.subtract(other.footprint());
         }
         self.recent_footprint.add(unpacked.footprint());

@@ -1,6 +1,5 @@
 //! Virtual time, connections and the queue of events. Times are milliseconds from the start.
 
-use crate::sys::backport;
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
 use std::io::{ErrorKind, Read};
@@ -216,9 +215,7 @@ impl Network {
             }
             return self.serve(id);
         }
-        let Some((_, request)) =
-            backport::pop_front_if(&mut connection.requests, |(at, _)| *at <= now)
-        else {
+        let Some((_, request)) = connection.requests.pop_front_if(|(at, _)| *at <= now) else {
             match connection.requests.front() {
                 Some(&(at, _)) => self.schedule(at, Event::Serve(id)),
                 None => connection.is_serve_scheduled = false,

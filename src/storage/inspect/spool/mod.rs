@@ -20,7 +20,6 @@ use crate::storage::inspect::spool::segment::{Contents, Stored};
 use crate::storage::spool;
 use crate::storage::spool::ledger;
 use crate::storage::spool::send_log::{SavedBatch, SendLog};
-use crate::sys::backport;
 use crate::sys::fs::file;
 
 /// A summary of the pending data in one spool.
@@ -273,7 +272,7 @@ impl Reader {
         view.oldest_ms = Some(view.oldest_ms.map_or(time, |oldest| oldest.min(time)));
 
         let records = stored.outcomes.records();
-        let saved = backport::extract_if(&mut self.saved, records.clone(), |_, _| true);
+        let saved = Vec::from_iter(self.saved.extract_if(records.clone(), |_, _| true));
         for (_, batch) in saved {
             self.add_bound(stored.topic, &batch);
             self.saved_frames.extend(batch.records.iter().map(|it| it.start));

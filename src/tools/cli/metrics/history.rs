@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use crate::primitives::ids::Moment;
-use crate::sys::backport;
 
 use crate::tools::cli::metrics::exposition::{Page, StoredSample};
 
@@ -99,7 +98,7 @@ impl History {
     /// Removes the newest sample if it is less than half a sampling interval old. The status page
     /// calls this before it adds a current sample, so that the two are not too close together.
     pub(crate) fn forget_newest(&mut self, now: Moment) {
-        if backport::pop_back_if(&mut self.times, |at| now.since(*at) < INTERVAL / 2).is_some() {
+        if self.times.pop_back_if(|at| now.since(*at) < INTERVAL / 2).is_some() {
             for line in self.lines.values_mut() {
                 line.pop_back();
             }

@@ -24,7 +24,6 @@ use crate::ring::consumer::Limits;
 use crate::ring::{Admission, Slice, StreamSet};
 use crate::stats::Counters;
 use crate::storage::slots::{Slot, SourcesDir};
-use crate::sys::backport;
 use crate::sys::sync::mutex::Mutex;
 use crate::tools::service;
 use crate::tools::sidecar::journal::Checkpoint;
@@ -265,7 +264,7 @@ impl State {
         let count = u64::from(records.records());
         let bytes = records.bytes();
         let has_room = |last: &mut Chunk| last.records.bytes() + bytes <= CHUNK_BYTES;
-        let mut chunk = match backport::pop_back_if(&mut self.chunks, has_room) {
+        let mut chunk = match self.chunks.pop_back_if(has_room) {
             Some(mut last) => {
                 last.records.append(&records, 0);
                 last
@@ -411,9 +410,7 @@ impl RecordSource for QueueSource {
     fn release(&mut self, positions: &[SourcePosition], _next_record: u64) {
         self.queue.checkpoint.lock().commit(positions);
         for (_, committed) in SourcePosition::of_source(positions, SourceId::INBOX) {
-            while let Some(chunk) =
-                backport::pop_front_if(&mut self.in_flight, |chunk| chunk.last <= committed)
-            {
+            while let Some(chunk) = self.in_flight.pop_front_if(|chunk| chunk.last <= committed) {
                 self.queue.state.lock().unrepeatable -= chunk.unrepeatable;
             }
 

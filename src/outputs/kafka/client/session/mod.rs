@@ -25,7 +25,6 @@ use crate::outputs::kafka::wire::{
 };
 use crate::outputs::sasl::{Exchange, Step};
 use crate::outputs::transmit::Transmit;
-use crate::primitives::backport;
 use crate::primitives::ids::Moment;
 
 mod batches;
@@ -262,7 +261,7 @@ impl Session {
     pub(crate) fn handle_written(&mut self, token: u64) {
         // A broker ignores a partial request, so only its last batch completes it.
         let is_last = |request: &mut Request| request.kind.tokens().next_back() == Some(token);
-        let Some(request) = backport::pop_front_if(&mut self.unwritten, is_last) else { return };
+        let Some(request) = self.unwritten.pop_front_if(is_last) else { return };
         self.events.extend(request.kind.tokens().map(|token| {
             Event::Produced(Produced {
                 token,
@@ -424,7 +423,7 @@ impl Session {
         let may_go = |(id, _): &mut (i32, _)| {
             self.throttled_until.is_none() || self.transmitted == Some(*id)
         };
-        let (id, transmit) = backport::pop_front_if(&mut self.outbox, may_go)?;
+        let (id, transmit) = self.outbox.pop_front_if(may_go)?;
         self.transmitted = Some(id);
         Some(transmit)
     }

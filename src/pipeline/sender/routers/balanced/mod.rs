@@ -59,7 +59,6 @@ use crate::primitives::ids::{LaneId, Moment};
 use crate::primitives::sort;
 use crate::stats::blocked::BlockedQueue;
 use crate::storage::spool::{DropReason, QueueKey, Resolution, SendState, SplitProgress};
-use crate::sys::backport;
 use batch::BalancedBatch;
 use http::{Body, Demand, HttpRules, Placement, Reserved, Standing, synthetic};
 use queue::{Candidate, HOLDING_BACKOFFS_MAX, Origin, Queue, Wait};
@@ -180,7 +179,7 @@ impl BalancedRouter {
         let keys = cx.backlog.keys();
         let is_gone =
             |key: &QueueKey, queue: &mut Queue| queue.in_flight == 0 && !keys.contains(key);
-        for (_, queue) in backport::extract_if(&mut self.queues, .., is_gone) {
+        for (_, queue) in self.queues.extract_if(.., is_gone) {
             // Their records were evicted, or are in a reopened spool that is not indexed yet.
             for pending in queue.into_waiting() {
                 cx.backlog.requeue(&pending.batch.selection);

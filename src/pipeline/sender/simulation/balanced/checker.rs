@@ -14,7 +14,6 @@ use super::outages::REQUEST_BYTES_MAX;
 use super::scenario::{Output, ServerFault, Setup};
 use super::servers::Servers;
 use crate::pipeline::sender::simulation::checker::{Counts, Kind, Violation, violation};
-use crate::sys::backport;
 
 /// The bound on the lag of a healthy record. Only time in which a process runs counts.
 const LAG_MS_MAX: u64 = 5_000;
@@ -82,9 +81,7 @@ impl Checker {
                 return violation(Kind::Oversized, detail);
             }
         }
-        while backport::pop_front_if(&mut self.pending, |(id, _)| servers.copies.contains_key(id))
-            .is_some()
-        {}
+        while self.pending.pop_front_if(|(id, _)| servers.copies.contains_key(id)).is_some() {}
         // A process delivers again the neighbours of records that its predecessor left unfinished.
         if self.kills == 0 && counts.delivered > servers.copies.len() {
             let detail = format!("{counts:?}, but {} are stored", servers.copies.len());
