@@ -8,7 +8,7 @@ use logdrive::{Client, Logger};
 fn main() -> Result<(), logdrive::Error> {
     let client = Client::from_env()?;
     let (db, web) = (client.named("db"), client.named("web"));
-    for order in 1_u64.. {
+    for order in 1..u64::MAX {
         serve(&web, &db, order);
         std::thread::sleep(Duration::from_millis(10));
     }

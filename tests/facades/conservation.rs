@@ -98,7 +98,7 @@ fn logged_events_survive_a_kill() {
 
 fn read_counters(path: &Path) -> Vec<u64> {
     let bytes = fs::read(path).unwrap();
-    bytes.chunks_exact(8).map(|word| u64::from_le_bytes(word.try_into().unwrap())).collect()
+    bytes.as_chunks().0.iter().map(|word| u64::from_le_bytes(*word)).collect()
 }
 
 /// Not a test: the application that is killed. Without its variables it does nothing.
@@ -112,7 +112,7 @@ fn child_process() {
         for thread in 0..THREADS {
             let counters = &counters;
             scope.spawn(move || {
-                for number in 0_u64.. {
+                for number in 0..u64::MAX {
                     tracing::info!(number, "{thread} {number}");
                     counters.write_all_at(&(number + 1).to_le_bytes(), thread * 8).unwrap();
                 }

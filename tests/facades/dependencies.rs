@@ -72,7 +72,7 @@ fn child_process() {
         return thread.unwrap().join().unwrap();
     }
     let client = open();
-    install_logger(Some(Bridge::new(&client)).filter(|_| scenario == "bridge"));
+    install_logger((scenario == "bridge").then(|| Bridge::new(&client)));
     let subscriber = tracing_subscriber::registry().with(facade::tracing::layer(&client));
     set_global_default(subscriber.with(Spy(None))).unwrap();
     tracing::info!("paid");

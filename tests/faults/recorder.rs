@@ -37,7 +37,7 @@ fn child_process() {
         for thread in (0..THREADS).filter(|_| every > 0) {
             let (client, counters) = (&client, &counters);
             scope.spawn(move || {
-                for number in 0_u64.. {
+                for number in 0..u64::MAX {
                     logdrive::debug!(client, "{} {} {}", thread, number, padding(number).as_str());
                     counters.store(thread, number + 1);
                     if (number + 1) % every == 0 {

@@ -39,7 +39,7 @@ fn start(source: &str, receiver: &Receiver, records: u64) -> (Child, PathBuf) {
 /// Reads the number of accepted records of each thread from the witness file.
 fn witnessed(witness: &Path) -> Vec<u64> {
     let bytes = fs::read(witness).unwrap();
-    bytes.chunks_exact(8).map(|word| u64::from_le_bytes(word.try_into().unwrap())).collect()
+    bytes.as_chunks().0.iter().map(|word| u64::from_le_bytes(*word)).collect()
 }
 
 /// Waits until each thread has logged `count` records.

@@ -131,6 +131,7 @@ impl<'a, const N: usize, const S: usize> Statement<'a, N, S> {
             put(frame, SITE_AT, site::call_head(self.head.id, N).to_le_bytes());
         }
 
+        #[expect(clippy::needless_range_loop, reason = "this loop is tuned by instructions")]
         for at in 0..N {
             // SAFETY: the pointer is a reference. The read is volatile so that it is not merged
             // with the next one: a wider load would wait for the caller's stores to retire.
@@ -147,6 +148,7 @@ impl<'a, const N: usize, const S: usize> Statement<'a, N, S> {
     #[inline(always)]
     unsafe fn write_texts(&self, frame: *mut u8) {
         let mut end = frame.wrapping_add(Self::TEXTS_AT);
+        #[expect(clippy::needless_range_loop, reason = "this loop is tuned by instructions")]
         for at in 0..S {
             let text = self.texts[at];
             // SAFETY: `frame_bytes` has left room for a block after the last text.

@@ -38,7 +38,7 @@ pub(super) fn read_inherited(dir: &Path) -> io::Result<Vec<Loss>> {
     let bytes = read(&dir.join(INHERITED_FILE))?;
 
     let mut losses = Vec::new();
-    for entry in bytes.chunks_exact(INHERITED_ENTRY_BYTES) {
+    for entry in bytes.as_chunks::<INHERITED_ENTRY_BYTES>().0 {
         let (value, checksum) = entry.split_at(HEADER_BYTES);
         if crc32c(value).to_le_bytes() == *checksum {
             losses.extend(Loss::from_header(value, InstanceId([0; 16])));

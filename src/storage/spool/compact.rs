@@ -159,7 +159,7 @@ impl Summary {
             return None;
         }
 
-        let ranges = ranges.chunks_exact(RANGE_BYTES);
+        let ranges = ranges.as_chunks::<RANGE_BYTES>().0.iter();
         let summary = Self {
             first_record,
             end: LogPosition {

@@ -213,8 +213,8 @@ pub(super) fn encode(generation: u64, ledger: &Ledger) -> [u8; COPY_BYTES] {
         .iter()
         .flat_map(|loss| [loss.records.start, loss.records.end, u64::from(loss.cause.number())]);
     let words = words.into_iter().chain(ledger.counts.dropped).chain(lost);
-    for (target, word) in bytes[WORDS..].chunks_exact_mut(8).zip(words) {
-        target.copy_from_slice(&word.to_le_bytes());
+    for (target, word) in bytes[WORDS..].as_chunks_mut().0.iter_mut().zip(words) {
+        *target = word.to_le_bytes();
     }
 
     let crc = checksum::crc32c(&bytes[12..]);
@@ -319,7 +319,8 @@ mod tests {
         assert_eq!(&bytes[0..8], b"LDLEDGR1");
         assert_eq!(bytes[12..16], [3, 0, 0, 0]);
         assert_eq!(bytes[16..32], [7; 16]);
-        let words: Vec<u64> = bytes[32..].chunks_exact(8).map(|word| u64_at(word, 0)).collect();
+        let words: Vec<u64> =
+            bytes[32..].as_chunks().0.iter().map(|word| u64::from_le_bytes(*word)).collect();
         assert_eq!(words[..9], [9, 3, 4, 10, 6, 9, 0, 1, 1]);
         assert_eq!(words[9..24], [0; 15]);
         assert_eq!(words[24], 0x55);

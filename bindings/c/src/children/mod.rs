@@ -249,7 +249,7 @@ pub(crate) fn add(
     let has_only_names =
         parent == root || inherited.as_ref().is_some_and(|it| it.shared_as.is_some());
     let (name, added_bytes) = match addition {
-        Addition::Name(name) => (Some(name).filter(|_| has_only_names), name.len() + 1),
+        Addition::Name(name) => (has_only_names.then_some(name), name.len() + 1),
         Addition::Fields { bytes } => (None, bytes),
     };
 

@@ -197,8 +197,7 @@ mod tests {
                 beside: others.map(|it| it.adopter.destination().clone()).collect(),
                 ..Notes::default()
             };
-            let destination =
-                Some(Destination::from(&writer)).filter(|_| !slot.contains("unknown"));
+            let destination = (!slot.contains("unknown")).then(|| Destination::from(&writer));
             let name = value(slot, "name=").unwrap_or("shop");
             let label = Label { name, destination: destination.as_ref(), notes: &notes };
 

@@ -367,7 +367,7 @@ impl GroupHeader {
         bytes[40..48].copy_from_slice(&self.record_count.to_le_bytes());
         bytes[48..56].copy_from_slice(&self.batches_before.to_le_bytes());
 
-        let slots = bytes[GROUP_HEADER_BYTES..].chunks_exact_mut(RING_POSITION_BYTES);
+        let slots = bytes[GROUP_HEADER_BYTES..].as_chunks_mut::<RING_POSITION_BYTES>().0.iter_mut();
         for (slot, position) in slots.zip(positions) {
             slot[0..4].copy_from_slice(&position.part.index.to_le_bytes());
             slot[4..8].copy_from_slice(&position.part.source.0.to_le_bytes());
@@ -418,7 +418,9 @@ impl GroupHeader {
     /// group. `bytes` is the whole encoded header.
     pub fn positions<'a>(&self, bytes: &'a [u8]) -> impl Iterator<Item = SourcePosition> + 'a {
         bytes[GROUP_HEADER_BYTES..]
-            .chunks_exact(RING_POSITION_BYTES)
+            .as_chunks::<RING_POSITION_BYTES>()
+            .0
+            .iter()
             .take(self.ring_count as usize)
             .map(|slot| SourcePosition {
                 part: PartId { source: SourceId(u32_at(slot, 4)), index: u32_at(slot, 0) },

@@ -207,7 +207,7 @@ fn ten_kills_lose_and_repeat_nothing() {
             .spawn()
             .unwrap();
         let said = listen_and_kill(&mut child, 200 + 37 * kill);
-        for line in said.chunks_exact(9) {
+        for line in said.as_chunks::<9>().0 {
             let number = u64::from_le_bytes(line[1..].try_into().unwrap());
             match line[0] {
                 b'C' => committed = number,

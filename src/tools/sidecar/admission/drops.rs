@@ -71,12 +71,12 @@ impl DropReports {
     /// Takes over the reports that an earlier run left at `path`.
     pub(crate) fn load(&mut self, path: PathBuf) {
         self.saved = fs::read(&path).unwrap_or_default();
-        let headers = self.saved.chunks_exact(loss::HEADER_BYTES).take(INHERITED_MAX);
+        let headers = self.saved.as_chunks::<{ loss::HEADER_BYTES }>().0.iter().take(INHERITED_MAX);
         let losses = headers.filter_map(|header| Loss::from_header(header, InstanceId([0; 16])));
 
         let sizes = fs::read(path.with_extension(BYTES_EXTENSION)).unwrap_or_default();
         for loss in losses {
-            let mut entries = sizes.chunks_exact(BYTES_ENTRY_LENGTH);
+            let mut entries = sizes.as_chunks::<BYTES_ENTRY_LENGTH>().0.iter();
             let size = entries.find_map(|it| it.strip_prefix(&loss.instance.0)?.first_chunk());
             let file_bytes = size.map_or(0, |size| u64::from_le_bytes(*size));
             self.entries.push(Entry { is_inherited: true, ..Entry::new(loss, file_bytes) });

@@ -209,7 +209,7 @@ impl Logger {
         let _given_at_opening = config.for_command()?;
 
         // On a host, other names belong to other programs.
-        let outputs = Outputs::of([config], Some(name).filter(|_| !is_process_one()));
+        let outputs = Outputs::of([config], (!is_process_one()).then_some(name));
         let is_delivered = OrphanRecovery::new(warn).drain(&outputs, self.extended_wait(), close);
 
         // The client has warned of those with its own name.
