@@ -98,6 +98,22 @@ conda_install() {
     download micromamba create --yes --quiet --prefix "$dir" --override-channels -c conda-forge "$@"
 }
 
+# Creates an environment with the Python of .python-version in this directory, for a peer with a
+# library that has no wheel for the project's Python. conda-forge supplies it if the host has none.
+older_python_environment() {
+    local version
+    version=$(<"$here/.python-version")
+    [ ! -x "$dir/bin/python$version" ] || return 0
+    rm -rf "$dir"
+
+    # pyenv offers the version only in the directory of that file.
+    if env --chdir "$here" "python$version" -c 'import ensurepip' 2>/dev/null; then
+        env --chdir "$here" "python$version" -m venv "$dir"
+    else
+        conda_install "python=$version" pip
+    fi
+}
+
 # Copies artifacts (group:name:version) and their dependencies to libs/.
 maven_copy() {
     local complete=$dir/libs/.complete-${1##*:} artifact group name version dependencies=
@@ -194,11 +210,11 @@ system)
     ;;
 python)
     # lz4, python-snappy and zstandard are kafka-python's codecs; dnslib is a DNS server, and kazoo
-    # a ZooKeeper client.
-    pip_install confluent-kafka==2.16.1 kafka-python==3.0.12 lz4==4.4.5 python-snappy==0.7.3 \
-        zstandard==0.25.0 dnslib==0.9.26 kazoo==2.10.0 \
-        opentelemetry-sdk==1.39.1 opentelemetry-exporter-otlp-proto-http==1.39.1 \
-        opentelemetry-exporter-otlp-proto-grpc==1.39.1
+    # a ZooKeeper client. lz4 has no wheel for Python 3.15.
+    older_python_environment
+    pip_install --only-binary :all: confluent-kafka==2.16.2 kafka-python==3.0.13 lz4==4.4.5 \
+        python-snappy==0.7.3 zstandard==0.26.0 dnslib==0.9.26 kazoo==2.11.0 \
+        opentelemetry-{sdk,exporter-otlp-proto-{http,grpc}}==1.46.2
     ;;
 aws) pip_install 'moto[s3]==5.2.5' flask flask-cors aws-msk-iam-sasl-signer-python==1.0.2 ;;
 node)
