@@ -214,7 +214,7 @@ python)
     older_python_environment
     pip_install --only-binary :all: confluent-kafka==2.16.2 kafka-python==3.0.13 lz4==4.4.5 \
         python-snappy==0.7.3 zstandard==0.26.0 dnslib==0.9.26 kazoo==2.11.0 \
-        opentelemetry-{sdk,exporter-otlp-proto-{http,grpc}}==1.46.2
+        opentelemetry-{sdk,exporter-otlp-proto-{http,grpc}}==1.46.2 opentelemetry-instrumentation-logging==0.67b2
     ;;
 aws) pip_install 'moto[s3]==5.2.5' flask flask-cors aws-msk-iam-sasl-signer-python==1.0.2 ;;
 node)

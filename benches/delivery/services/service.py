@@ -39,13 +39,14 @@ class KafkaHandler(logging.Handler):
 
 
 def otel_handler() -> logging.Handler:
-    sdk = import_module("opentelemetry.sdk._logs")
-    export = import_module("opentelemetry.sdk._logs.export")
-    otlp = import_module("opentelemetry.exporter.otlp.proto.http._log_exporter")
+    sdk = import_module("opentelemetry.sdk.logs")
+    export = import_module("opentelemetry.sdk.logs.export")
+    otlp = import_module("opentelemetry.exporter.otlp.proto.http.log_exporter")
+    bridge = import_module("opentelemetry.instrumentation.logging.handler")
 
     provider = sdk.LoggerProvider()
     provider.add_log_record_processor(export.BatchLogRecordProcessor(otlp.OTLPLogExporter()))
-    handler: logging.Handler = sdk.LoggingHandler(logger_provider=provider)
+    handler: logging.Handler = bridge.LoggingHandler(logger_provider=provider)
     return handler
 
 
