@@ -63,7 +63,7 @@ apt_install() {
     local package missing=()
     # shellcheck disable=SC2048
     for package in $*; do
-        dpkg-query --show --showformat '${Status}' "$package" 2>/dev/null | grep -q 'ok installed' ||
+        dpkg-query --show --showformat '${Status}' "$package" 2>/dev/null | grep 'ok installed' >/dev/null ||
             missing+=("$package")
     done
     [ ${#missing[@]} -gt 0 ] || return 0
@@ -216,7 +216,7 @@ python)
         python-snappy==0.7.3 zstandard==0.26.0 dnslib==0.9.26 kazoo==2.11.0 \
         opentelemetry-{sdk,exporter-otlp-proto-{http,grpc}}==1.46.2 opentelemetry-instrumentation-logging==0.67b2
     ;;
-aws) pip_install 'moto[s3]==5.2.5' flask flask-cors aws-msk-iam-sasl-signer-python==1.0.2 ;;
+aws) pip_install 'moto[s3]==5.2.7' flask flask-cors aws-msk-iam-sasl-signer-python==1.0.2 ;;
 node)
     require npm
     mkdir -p "$dir"
@@ -275,7 +275,7 @@ collector)
 chdb)
     # ClickHouse's own build of its engine. Debian's server is from 2018, and conda-forge has none.
     # The dependencies only serve data frames.
-    pip_install --no-deps chdb-core==26.9.0
+    pip_install --no-deps chdb-core==26.12.0
     ;;
 kubernetes) conda_install kubernetes-{server,client}=1.34.3 etcd=3.4.16 kubernetes-helm=4.2.0 ;;
 coredns) conda_install coredns=1.8.4 ;;
@@ -295,7 +295,7 @@ redis) conda_install redis-server=8.8.0 ;;
 python-3.14) conda_install python=3.14 ;;
 python-programs)
     # With redis-py 8.2, an RQ worker can wait a minute for its subscriber thread when it exits.
-    pip_install rq==3.1.0 redis==6.4.0 scrapy==2.19.0
+    pip_install rq==3.1.0 redis==6.4.0 scrapy==2.20.0
     ;;
 # actionlint checks the scripts in a workflow only if it finds shellcheck.
 actionlint) conda_install actionlint=1.7.12 shellcheck=0.11.0 ;;
