@@ -2,8 +2,7 @@
 # full run, the oldest and the newest of the others from 3.10 on, and the peer python-3.14. Sourced
 # after common.sh.
 
-maturin=1.16.0
-uwsgi=2.0.31
+maturin=1.17.3
 work=$target_dir/python-package
 mkdir -p "$work"
 

@@ -63,7 +63,7 @@ def gunicorn(*options: str) -> list[str]:
 
 
 def uwsgi(*options: str) -> list[str]:
-    program = pathlib.Path(sys.executable).with_name("uwsgi")
+    program = pathlib.Path(sys.executable).with_name("pyuwsgi")
     return [
         str(program), "--master", "--processes", "2", "--http-socket", "http.sock", "--wsgi-file", "app.py",
         "--die-on-term", "--need-app", *options,
@@ -166,8 +166,6 @@ def test_every_accepted_record_of_every_worker_arrives(tmp_path, receiver, progr
     (tmp_path / "app.py").write_text(APPLICATION)
     environment = {**os.environ, "TEST_URL": receiver.url(), "TEST_LOGS_WHEN_LOADED": logs_when_loaded}
     command = SERVERS[server]
-    if command[0] != sys.executable and not os.path.exists(command[0]):
-        pytest.skip("uWSGI is not installed")
     log = (tmp_path / "server.log").open("w+")
     running = subprocess.Popen(command, cwd=tmp_path, env=environment, stdout=log, stderr=log)
     try:
