@@ -7,7 +7,7 @@ import pytest
 from conftest import PATIENCE_SECONDS
 
 START = """
-import logging, logging.config, logging.handlers, os, queue, sys, logdrive
+import configparser, logging, logging.config, logging.handlers, os, queue, sys, logdrive
 root = logging.root
 logging.basicConfig(level="INFO", stream=sys.stdout)
 
@@ -18,6 +18,19 @@ def add(url=sys.argv[1], **options):
 def configure(*names):
     handlers = {"console": {"class": "logging.StreamHandler", "stream": sys.stdout}, "server": {"class": "logdrive.Handler", "target": sys.argv[1]}}
     logging.config.dictConfig({"version": 1, "handlers": handlers, "root": {"handlers": names}})
+
+def configure_by_file(*names):
+    sections = {
+        "loggers": {"keys": "root"},
+        "formatters": {"keys": ""},
+        "handlers": {"keys": "console, server"},
+        "logger_root": {"handlers": ", ".join(names)},
+        "handler_console": {"class": "StreamHandler", "args": "(sys.stdout,)"},
+        "handler_server": {"class": "logdrive.Handler", "args": "(sys.argv[1],)"},
+    }
+    parser = configparser.ConfigParser()
+    parser.read_dict(sections)
+    logging.config.fileConfig(parser)
 
 def console():
     return logging.StreamHandler(sys.stdout)
@@ -40,6 +53,7 @@ LOSING = {
     "add(); logging.basicConfig(force=True, stream=sys.stdout)": DISPLACED,
     "add(); configure('console')": DISPLACED,
     "configure('console', 'server'); root.handlers = []; root.addHandler(console())": DISPLACED,
+    "configure_by_file('console', 'server'); root.handlers = []; root.addHandler(console())": DISPLACED,
     "add(); root.handlers.clear(); root.addHandler(console())": DISPLACED,
     "add(); apart(console()).info('GET /')": BYPASSED,
     "root.addHandler(Slotted()); add(); configure('console')": DISPLACED,
@@ -50,6 +64,10 @@ CORRECT = [
     "add(); configure('console', 'server')",
     "add(); configure('console', 'server'); root.handlers.pop().close()",
     "configure('console')",
+    "configure('console'); root.handlers = [console()]",
+    "configure_by_file('console'); root.handlers = [console()]",
+    "configure('console', 'server'); root.removeHandler(root.handlers[-1])",
+    "root.removeHandler(add())",
     "ours = add(); root.info('first'); root.handlers = [console(), logging.handlers.MemoryHandler(1, target=ours)]",
     "add(); apart(logging.FileHandler(os.devnull)).info('audited')",
     "import io; add(); apart(logging.StreamHandler(io.StringIO())).info('reported')",

@@ -12,7 +12,8 @@ import io
 import sys
 import weakref
 from collections.abc import Callable
-from logging import CRITICAL, Logger, root
+from logging import CRITICAL, Logger, getHandlerByName, root
+from types import FrameType
 
 from logdrive import _observing, _roles, _temporary, _warnings
 from logdrive._types import DeliveryWarning
@@ -43,6 +44,9 @@ class _Watch:
         self._homes: dict[Logger, list[Callable[[], Any]]] = {}
         # Celery assigns a new list, perhaps before any look. The old one still shows the handler.
         self._root_handlers: list[Any] = root.handlers
+        # A configuration first removes the root logger's handlers, which replaces that list. So no
+        # list that is known here may ever show a configured handler.
+        self._configured_names = _names_configured_with_root() if is_configured else []
         # While the handler is unused, the root logger's handlers at its creation. A configuration may
         # define a handler that it does not use.
         self._first_handlers = [] if is_configured else _references(root)
@@ -61,8 +65,12 @@ class _Watch:
                 self._homes[logger] = _references(logger)
 
         previous, self._root_handlers = self._root_handlers, root.handlers
-        if previous is not root.handlers and handler in previous and handler not in root.handlers:
-            self.note_removal_from_root()
+        if previous is not root.handlers and handler not in root.handlers:
+            # `removeHandler` assigns a new list too, so the handlers that were beside ours are no successors.
+            if handler in previous:
+                self._homes[root] = [_reference(it) for it in previous]
+            elif self._configured_names and root not in self._homes:
+                self._homes[root] = [_reference(getHandlerByName(it)) for it in self._configured_names]
         if self._homes or getattr(handler, "_has_records", False):
             self._first_handlers = []
 
@@ -85,6 +93,26 @@ class _Watch:
             if has_successor and not _may_send(handlers):
                 lost.append(logger.name)
         return lost
+
+
+def _names_configured_with_root() -> list[str]:
+    """Returns the names of the root logger's handlers in the configuration that is creating one of them."""
+    frame: FrameType | None = sys._getframe()
+    while frame is not None:
+        function = frame.f_code.co_name if frame.f_globals.get("__name__") == "logging.config" else None
+        if function == "configure":
+            config = frame.f_locals["config"]
+            loggers = config.get("loggers", {})
+            of_root = config.get("root") or loggers.get("") or loggers.get("root") or {}
+            names = list(of_root.get("handlers") or ())
+            return names if frame.f_locals["name"] in names else []
+
+        if function == "_install_handlers":
+            names = [it.strip() for it in frame.f_locals["cp"]["logger_root"]["handlers"].split(",")]
+            return names if frame.f_locals["hand"] in names else []
+
+        frame = frame.f_back
+    return []
 
 
 def watch(handler: Any, is_configured: bool) -> None:
