@@ -4,6 +4,7 @@ import contextlib
 import os
 import pathlib
 import re
+import shlex
 import signal
 import socket
 import subprocess
@@ -43,6 +44,27 @@ def test_every_program_of_the_readme_runs(programs, receiver, number):
     pytest.importorskip("loguru")
     programs.run(blocks("python")[number].replace("127.0.0.1:9092", receiver.address))
     assert receiver.verified()["records"] > 0
+
+
+FORKING = """
+import logdrive, logging, multiprocessing, sys
+logdrive.follow(sys.argv[1])
+logging.basicConfig(handlers=[logging.FileHandler("app.log")])
+logging.error("imported")
+
+if __name__ == "__main__":
+    worker = multiprocessing.get_context(sys.argv[2]).Process(target=logging.error, args=["working"])
+    worker.start()
+    worker.join()
+"""
+
+
+@pytest.mark.parametrize("method", ["fork", "forkserver"])
+def test_the_filter_of_the_guide_lets_a_strict_program_fork(programs: Programs, receiver: Receiver, method: str) -> None:
+    command = next(block for block in blocks("sh") if "-W error" in block)
+    flags = shlex.split(command)[1:-1]
+    programs.run(FORKING, receiver.url(), method, flags=flags)
+    assert "working" in receiver.messages()
 
 
 def with_handler(receiver: Receiver) -> str:
