@@ -36,7 +36,7 @@ install_runtimes() {
         launcher "$bin/run-dynamic" "${emulator[@]}" "$(find "$root/musl" -type f -name libc.so)"
     else
         CONDA_OVERRIDE_GLIBC=$glibc_floor micromamba create --quiet --yes --prefix "$root/conda" \
-            --channel conda-forge --platform "$conda" --no-pyc "sysroot_$conda=$glibc_floor" python
+            --channel conda-forge --platform "$conda" --no-pyc "sysroot_$conda=$glibc_floor" python=3.15
         local libc=$root/conda/$processor-conda-linux-gnu/sysroot/lib64
         local run=("${emulator[@]}" "$libc/ld-$glibc_floor.so" --inhibit-cache --library-path "$libc")
         launcher "$bin/run-dynamic" "${run[@]}"

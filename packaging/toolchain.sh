@@ -19,7 +19,7 @@ install_toolchain() {
             {rust,rust-src,rust-std-x86_64-unknown-linux-gnu}="$rust"
     [ -x "$tools/python/bin/python" ] || python3 -m venv "$tools/python"
     "$tools/python/bin/pip" install --quiet --disable-pip-version-check ziglang==0.13.0 \
-        cargo-zigbuild==0.24.1 wheel==0.45.1 "maturin==$(sed -n 's/^maturin=//p' .ci/python.sh)"
+        cargo-zigbuild==0.24.1 wheel==0.48.0 "maturin==$(sed -n 's/^maturin=//p' .ci/python.sh)"
     export PATH=$sysroot/bin:$tools/python/bin:$tools/bin:$PATH
     # Unoptimised, because they take longer to build than to run.
     cargo install --quiet --locked --debug --root "$tools" cargo-cyclonedx@0.5.10 cargo-deb@3.8.0

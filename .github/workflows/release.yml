@@ -20,7 +20,7 @@ jobs:
         run: |
           apt-get update
           apt-get install --yes --no-install-recommends build-essential bzip2 ca-certificates cmake \
-            curl git man-db maven openjdk-17-jdk-headless pkg-config python3-pip python3-venv \
+            curl git man-db maven openjdk-17-jdk-headless pkg-config \
             qemu-user unzip
           git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - uses: actions/checkout@v4
@@ -28,6 +28,11 @@ jobs:
         with:
           micromamba-binary-path: /usr/local/bin/micromamba
           init-shell: none
+      - name: Install Python
+        run: |
+          micromamba create --yes --quiet --prefix /opt/python --override-channels --channel conda-forge \
+            "python=$(cat .python-version)" pip
+          echo /opt/python/bin >>"$GITHUB_PATH"
       - run: make release
       - name: Check that the tag names this version
         run: test -f "target/packages/logdrive-${GITHUB_REF_NAME#v}.jar"

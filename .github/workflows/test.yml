@@ -26,7 +26,7 @@ jobs:
       - name: Install what the gate does not install itself
         run: |
           apt-get update
-          apt-get install --yes --no-install-recommends python3-dev python3-venv systemd
+          apt-get install --yes --no-install-recommends systemd
           rustup component add clippy rustfmt
           git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - uses: actions/checkout@v4
@@ -36,6 +36,11 @@ jobs:
         with:
           micromamba-binary-path: /usr/local/bin/micromamba
           init-shell: none
+      - name: Install Python
+        run: |
+          micromamba create --yes --quiet --prefix /opt/python --override-channels --channel conda-forge \
+            "python=$(cat .python-version)" pip
+          echo /opt/python/bin >>"$GITHUB_PATH"
       - run: .ci/run
 
   linux-arm:
@@ -44,6 +49,9 @@ jobs:
     steps:
       - uses: actions/checkout@v4
       - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal --component clippy,rustfmt
+      - uses: actions/setup-python@v6
+        with:
+          python-version-file: .python-version
       - run: make --keep-going test lint
 
   macos:

@@ -3,7 +3,6 @@
 import dataclasses
 import os
 import subprocess
-import sys
 from pathlib import Path
 
 import rsyslog
@@ -115,8 +114,7 @@ class Programs:
             return [f"{self.work}/service", output, target, *assignments(producer)]
 
         if contender.framework == "Python":
-            python = sys.executable if output in ("kafka", "otel") else str(self.python)
-            return [python, f"{SOURCES}/service.py", output, target, *assignments(producer)]
+            return [str(self.python), f"{SOURCES}/service.py", output, target, *assignments(producer)]
 
         configure = configure_logback if contender.framework == "Logback" else configure_log4j
         flags = configure(self.work / f"{contender.name}.xml", output, target, producer)

@@ -6,8 +6,9 @@
     LOGHUB=DIR target/peers/python/bin/python benches/delivery/run.py cost \\
         --prefix PREFIX --jar JAR --python VENV/bin/python
 
-It also needs g++, JDK 17 and Go. Python's peers run in this interpreter, so make VENV from the same
-Python. cost.py, outage.py and catch_up.py describe the modes, and contenders.py has the peers'
+It also needs g++, JDK 17 and Go. All Python senders run in VENV, so install logdrive there, and the
+confluent-kafka and OpenTelemetry packages that tests/peers/setup.sh names.
+cost.py, outage.py and catch_up.py describe the modes, and contenders.py has the peers'
 settings.
 
 Each figure is saved at once. The tables show all that are saved, so `--only` can repeat some rows.
@@ -48,7 +49,7 @@ def arguments() -> argparse.Namespace:
     parser.add_argument("mode", choices=TABLES)
     parser.add_argument("--prefix", type=Path, required=True, help="where the C library is")
     parser.add_argument("--jar", type=Path, help="logdrive's jar")
-    parser.add_argument("--python", type=Path, help="an interpreter with logdrive")
+    parser.add_argument("--python", type=Path, help="an interpreter with logdrive and its peers")
     parser.add_argument("--binary", default=os.environ.get("BIN", "logdrive"), help="the receiver")
     parser.add_argument("--results", type=Path, default=ROOT / "target/delivery")
     parser.add_argument("--only", default="", help="a regex for names like log4j-to-kafka-logdrive")

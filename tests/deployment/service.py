@@ -1,14 +1,16 @@
 """A service that follows an example's manifest, and its own list of accepted records."""
 
+import os
 import tempfile
 from pathlib import Path
 
 from podman import Manifest, Pod, Podman, wait_until
 
 JAVA = Path("/usr/bin/java").resolve()
+PYTHON = Path(os.environ["SERVICE_PYTHON"])
 PROGRAMS = {
     "c": "/opt/shop",
-    "python": "/usr/bin/python3 /opt/shop.py",
+    "python": f"{PYTHON} /opt/shop.py",
     "java": f"{JAVA} -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -cp /opt:/opt/logdrive.jar Shop",
 }
 RECORDS_PER_RUN_MIN = 100
@@ -32,6 +34,8 @@ def start_container(pod: Pod, name: str, app: Path) -> None:
         (root / directory).chmod(0o1777)
 
     flags = [f"--volume={it}:{it}:ro" for it in ["/usr", *Path("/etc").glob("java*")]]
+    if not PYTHON.is_relative_to("/usr"):
+        flags += [f"--volume={PYTHON.parents[1]}:{PYTHON.parents[1]}:ro"]
     flags += [f"--volume={pod.podman.work}/services:/opt:ro", f"--volume={app}:/app"]
     flags += ["--env=PATH=/opt/bin:/usr/bin", f"--env=LOGDRIVE_NAME={name}"]
     container = {"command": ["/app/shop"], **pod.spec["containers"][0]}

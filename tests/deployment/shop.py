@@ -23,7 +23,8 @@ def work(prefix: str) -> None:
 logging.getLogger().addHandler(logdrive.Handler())
 logging.getLogger().setLevel("INFO")
 
-workers = [multiprocessing.Process(target=work, args=[f"{sys.argv[1]}-{it}"]) for it in range(WORKERS)]
+context = multiprocessing.get_context("fork")
+workers = [context.Process(target=work, args=[f"{sys.argv[1]}-{it}"]) for it in range(WORKERS)]
 for worker in workers:
     worker.start()
 for worker in workers:

@@ -292,7 +292,6 @@ kubelet-node)
     fi
     ;;
 redis) conda_install redis-server=8.8.0 ;;
-python-3.14) conda_install python=3.14 ;;
 python-programs)
     # With redis-py 8.2, an RQ worker can wait a minute for its subscriber thread when it exits.
     pip_install rq==3.1.0 redis==6.4.0 scrapy==2.20.0

@@ -56,7 +56,7 @@ def open_handler(output: str, target: str, properties: list[str]) -> logging.Han
     if output == "otel":
         return otel_handler()
 
-    # The peers' interpreter does not have it.
+    # The peers must not pay for its import.
     import logdrive
 
     handler = logdrive.Handler(target)

@@ -1,4 +1,4 @@
-"""Runs at the start of each interpreter, from `logdrive.start` or, before Python 3.15, `logdrive.pth`.
+"""Runs at the start of each interpreter, from `logdrive.start`.
 
 It is outside the package, because a program without the variable must not pay for importing that.
 """

@@ -5,7 +5,6 @@
 //! call therefore checks again, before it runs any of the application's code, and otherwise goes to
 //! the original method. Native code has no frame, so that method finds the same caller as usual.
 
-use logdrive_core::internals::sys::forced_unwind;
 use pyo3::exceptions::PyException;
 use pyo3::prelude::*;
 use pyo3::types::{PyDict, PyString, PyTuple, PyType};
@@ -61,7 +60,6 @@ impl Accelerator {
         original: Bound<'_, PyAny>,
         bypass: &Bound<'_, PyAny>,
     ) -> PyResult<PyClassInitializer<Self>> {
-        forced_unwind::park_instead();
         let mapping = bypass.py().import("collections.abc")?.getattr("Mapping")?.unbind();
         Ok(Replacement::of(original)?.add_subclass(Self { bypass: bypass.extract()?, mapping }))
     }
@@ -71,7 +69,6 @@ impl Accelerator {
         logger: Option<Py<PyAny>>,
         _class: Option<&Bound<'py, PyAny>>,
     ) -> PyResult<Bound<'py, PyAny>> {
-        forced_unwind::park_instead();
         let py = slf.py();
         let Some(logger) = logger else { return Ok(slf.into_any()) };
         let bound = BoundAccelerator { accelerator: slf.unbind(), logger };
@@ -80,7 +77,6 @@ impl Accelerator {
 
     /// Returns why the calls of `logger` at this level take the usual path, or None.
     fn _obstacle(&self, logger: Bound<'_, PyAny>, level: i64) -> Option<String> {
-        forced_unwind::park_instead();
         let checked = Object::of(logger).and_then(|logger| {
             self.bypass.check_log_method(&logger)?;
             self.readers(&logger, level)
@@ -95,7 +91,6 @@ impl Accelerator {
         positional: &Bound<'py, PyTuple>,
         keywords: Option<&Bound<'py, PyDict>>,
     ) -> PyResult<Bound<'py, PyAny>> {
-        forced_unwind::park_instead();
         Replacement::original(slf.as_super()).call(positional, keywords)
     }
 }
@@ -108,7 +103,6 @@ impl BoundAccelerator {
         positional: &Bound<'py, PyTuple>,
         keywords: Option<&Bound<'py, PyDict>>,
     ) -> PyResult<Bound<'py, PyAny>> {
-        forced_unwind::park_instead();
         let py = positional.py();
         let accelerator = self.accelerator.bind(py);
         let logger = self.logger.bind(py);
@@ -121,28 +115,23 @@ impl BoundAccelerator {
 
     /// Gives it the attributes of a method, such as `__name__` and `__self__`.
     fn __getattr__<'py>(&self, name: &Bound<'py, PyString>) -> PyResult<Bound<'py, PyAny>> {
-        forced_unwind::park_instead();
         self.original(name.py())?.getattr(name)
     }
 
     #[getter(__class__)]
     fn class<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyType>> {
-        forced_unwind::park_instead();
         Ok(self.original(py)?.get_type())
     }
 
     fn __eq__(&self, other: &Bound<'_, PyAny>) -> PyResult<bool> {
-        forced_unwind::park_instead();
         self.original(other.py())?.eq(other)
     }
 
     fn __hash__(&self, py: Python<'_>) -> PyResult<isize> {
-        forced_unwind::park_instead();
         self.original(py)?.hash()
     }
 
     fn __reduce__<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyAny>> {
-        forced_unwind::park_instead();
         self.original(py)?.call_method0(intern!(py, "__reduce__"))
     }
 }

@@ -4,7 +4,7 @@
 //! It reads the `__dict__` of loggers and handlers, so it runs none of their properties.
 
 use pyo3::prelude::*;
-use pyo3::types::{PyBool, PyCFunction, PyDict, PyFloat, PyFrozenSet, PyInt, PyList, PyString};
+use pyo3::types::{PyBool, PyCFunction, PyDict, PyFrozenSet, PyInt, PyList, PyString};
 
 use crate::event::Moment;
 use crate::obstacle::Obstacle;
@@ -34,8 +34,6 @@ pub(crate) struct Bypass {
     get_frame: Py<PyAny>,
     harmless_modules: Py<PyFrozenSet>,
     function_class: Py<PyAny>,
-    has_nanosecond_clock: bool,
-    has_whole_milliseconds: bool,
 }
 
 impl Bypass {
@@ -223,23 +221,11 @@ impl Bypass {
     #[inline]
     pub(crate) fn now(&self, py: Python<'_>) -> PyResult<Option<Moment>> {
         let Some(time) = self.global(intern!(py, "time")) else { return Ok(None) };
-        let name =
-            if self.has_nanosecond_clock { intern!(py, "time_ns") } else { intern!(py, "time") };
-        let Ok(clock) = time.getattr(name)?.cast_into::<PyCFunction>() else { return Ok(None) };
+        let clock = time.getattr(intern!(py, "time_ns"))?;
+        let Ok(clock) = clock.cast_into::<PyCFunction>() else { return Ok(None) };
 
-        if self.has_nanosecond_clock {
-            let nanos = clock.call0()?;
-            return Ok(number(&nanos).ok().and_then(|it| it.try_into().ok()).map(Moment::of_nanos));
-        }
-
-        let seconds = clock.call0()?;
-        let seconds = seconds.cast_exact::<PyFloat>().ok().map(|it| it.value());
-        let Some(seconds) = seconds.filter(|it| *it >= 0.0 && it.is_finite()) else {
-            return Ok(None);
-        };
-        let exact = seconds.fract() * 1000.0;
-        let milliseconds = if self.has_whole_milliseconds { exact.trunc() } else { exact };
-        Ok(Some(Moment { seconds, milliseconds }))
+        let nanos = clock.call0()?;
+        Ok(number(&nanos).ok().and_then(|it| it.try_into().ok()).map(Moment::of_nanos))
     }
 }
 

@@ -7,7 +7,6 @@ use logdrive_core::internals::client::{ClientExt, LentConsole};
 use logdrive_core::internals::config::{
     OPTIONS, default_to_stderr, lend_console, prefer_direct_writes,
 };
-use logdrive_core::internals::sys::forced_unwind;
 use pyo3::exceptions::PyTypeError;
 use pyo3::prelude::*;
 use pyo3::types::{PyBool, PyDict, PyString};
@@ -51,7 +50,6 @@ impl Client {
         _before_opening: Option<&Bound<'_, PyAny>>,
         options: Option<&Bound<'_, PyDict>>,
     ) -> PyResult<PyClassInitializer<Self>> {
-        forced_unwind::park_instead();
         entry_point::announce(py);
 
         let mut config = Config::new();
@@ -87,7 +85,6 @@ impl Client {
     /// Creates the files now instead of at the first record, and starts recovering the records of
     /// earlier processes. Raises StorageError.
     fn start(&self, py: Python<'_>) -> PyResult<()> {
-        forced_unwind::park_instead();
         self.client.core.start_now().map_err(|error| exception(py, &error))
     }
 
@@ -95,7 +92,6 @@ impl Client {
     ///
     /// Raises InvalidArgumentError for an invalid topic name, or TooManyStreamsError beyond 64.
     fn stream(slf: Bound<'_, Self>, name: &str) -> PyResult<Logger> {
-        forced_unwind::park_instead();
         Logger::derive(slf.as_super(), Some(name.to_owned()))
     }
 
@@ -107,23 +103,19 @@ impl Client {
     /// delivers records that remain in the spool.
     #[pyo3(signature = (timeout = None))]
     fn close(&self, py: Python<'_>, timeout: Option<f64>) -> PyResult<bool> {
-        forced_unwind::park_instead();
         self.client.close(py, timeout.map(logger::deadline).transpose()?)
     }
 
     /// Closes a shared client without waiting during a stall or an outage.
     fn _release(&self, py: Python<'_>) -> PyResult<bool> {
-        forced_unwind::park_instead();
         self.client.release(py)
     }
 
     fn _deliver_warnings(&self, py: Python<'_>) -> PyResult<()> {
-        forced_unwind::park_instead();
         self.client.deliver_warnings(py)
     }
 
     fn _take_records(&self) -> Vec<Captured> {
-        forced_unwind::park_instead();
         let records = self.client.core.take_records().into_iter();
         records.map(|it| (it.severity.name(), it.topic, it.key, it.text, it.attributes)).collect()
     }
@@ -135,7 +127,6 @@ impl Client {
 
     #[setter(_on_warning)]
     fn set_on_warning(&self, callback: Option<Py<PyAny>>) {
-        forced_unwind::park_instead();
         self.client.notices.set_callback(callback);
     }
 
@@ -148,7 +139,6 @@ impl Client {
     /// Replaces the rules of the `level` option, and its default level if `directives` has one, as
     /// in "warn,db=debug". Raises ConfigurationError.
     fn set_levels(&self, py: Python<'_>, directives: &str) -> PyResult<()> {
-        forced_unwind::park_instead();
         self.client.core.set_levels(directives).map_err(|error| exception(py, &error))
     }
 
@@ -164,7 +154,6 @@ impl Client {
     /// Otherwise the copies number their records alike, and readers discard all but one as
     /// duplicates. The statistics restart, and earlier records are flushed as by a close.
     fn renew_identity(&self, py: Python<'_>) -> bool {
-        forced_unwind::park_instead();
         !self.client.is_closed() && py.detach(|| self.client.core.renew_identity().is_ok())
     }
 

@@ -41,7 +41,7 @@ impl Moment {
         Self::of_nanos(since_epoch.as_nanos() as u64)
     }
 
-    /// Converts a Unix time as Python 3.13 does, whose seconds may be rounded up.
+    /// Converts a Unix time as `LogRecord` does, whose seconds may be rounded up.
     pub(crate) fn of_nanos(nanos: u64) -> Self {
         let seconds = nanos as f64 / 1e9;
         let milliseconds = nanos % 1_000_000_000 / 1_000_000;

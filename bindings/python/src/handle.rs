@@ -3,8 +3,8 @@
 //! The core owns the lifecycle. This module adds what the interpreter needs around its calls:
 //! releasing the GIL, running signal handlers, and issuing warnings on the application's threads.
 //!
-//! Clients start lazily. One may be opened in a process that only forks workers, and Python 3.12
-//! and later warn at every fork of a process that has threads.
+//! Clients start lazily. One may be opened in a process that only forks workers, and Python
+//! warns at every fork of a process that has threads.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};

@@ -8,7 +8,6 @@
 use logdrive_core::Severity;
 use logdrive_core::internals::client::AdapterApi;
 use logdrive_core::internals::record::directives::Origin;
-use logdrive_core::internals::sys::forced_unwind;
 use pyo3::exceptions::PyException;
 use pyo3::prelude::*;
 use pyo3::types::{PyDict, PyInt, PyList, PySet, PyString, PyTuple, PyType};
@@ -95,7 +94,6 @@ impl Hook {
         level: Option<i64>,
         capture: Capture,
     ) -> PyResult<PyClassInitializer<Self>> {
-        forced_unwind::park_instead();
         Ok(Replacement::of(original)?.add_subclass(Self { level, capture }))
     }
 
@@ -105,7 +103,6 @@ impl Hook {
         positional: &Bound<'py, PyTuple>,
         keywords: Option<&Bound<'py, PyDict>>,
     ) -> PyResult<Bound<'py, PyAny>> {
-        forced_unwind::park_instead();
         let py = slf.py();
         let hook = slf.get();
         let mut arguments = Vec::from_iter(positional);

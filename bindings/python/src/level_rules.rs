@@ -4,7 +4,6 @@ use logdrive_core::internals::client::level_rules::{
     self, Framework, Language, Logger, State, Structure, TreeRules,
 };
 use logdrive_core::internals::record::directives::Threshold;
-use logdrive_core::internals::sys::forced_unwind;
 use pyo3::prelude::*;
 use pyo3::types::{IntoPyDict, PyDict, PyString};
 
@@ -22,7 +21,6 @@ impl Rules {
     /// Takes the directives of each client.
     #[new]
     fn new(directives: Vec<String>) -> Self {
-        forced_unwind::park_instead();
         Self(TreeRules::new(Language::Python, directives.iter().map(String::as_str)))
     }
 
@@ -49,7 +47,6 @@ impl Rules {
         may_raise: bool,
         is_new: bool,
     ) -> (bool, Option<i32>) {
-        forced_unwind::park_instead();
         let name = name.to_string_lossy();
         let parent = parent.map(|it| it.to_string_lossy());
         let logger = Logger {
@@ -69,6 +66,5 @@ impl Rules {
 }
 
 fn numbers<'py>(py: Python<'py>, rules: &[(String, Threshold)]) -> PyResult<Bound<'py, PyDict>> {
-    forced_unwind::park_instead();
     rules.iter().map(|(name, level)| (name, SCALE[usize::from(level.number())])).into_py_dict(py)
 }

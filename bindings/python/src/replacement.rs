@@ -3,7 +3,6 @@
 //! A wrapper in Python would add a frame. `logging` and the handlers that search the stack for the
 //! log call, such as loguru's `InterceptHandler`, would then report that frame's location.
 
-use logdrive_core::internals::sys::forced_unwind;
 use pyo3::prelude::*;
 use pyo3::types::{PyString, PyType};
 
@@ -37,7 +36,6 @@ impl Replacement {
         target: Option<&Bound<'py, PyAny>>,
         _class: Option<&Bound<'py, PyAny>>,
     ) -> PyResult<Bound<'py, PyAny>> {
-        forced_unwind::park_instead();
         let Some(target) = target else { return Ok(slf.into_any()) };
         slf.get().method_class.bind(slf.py()).call1((&slf, target))
     }
@@ -45,19 +43,16 @@ impl Replacement {
     /// `inspect` and `unittest.mock` recognize a function by `isinstance`, which reads this.
     #[getter(__class__)]
     fn class<'py>(&self, py: Python<'py>) -> Bound<'py, PyType> {
-        forced_unwind::park_instead();
         self.original.bind(py).get_type()
     }
 
     /// Gives it the attributes of a function, such as `__code__`.
     fn __getattr__<'py>(&self, name: &Bound<'py, PyString>) -> PyResult<Bound<'py, PyAny>> {
-        forced_unwind::park_instead();
         self.original.bind(name.py()).getattr(name)
     }
 
     /// Pickles it by name, like a function.
     fn __reduce__<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyAny>> {
-        forced_unwind::park_instead();
         self.original.bind(py).getattr(intern!(py, "__qualname__"))
     }
 }

@@ -5,7 +5,7 @@ import json
 import pytest
 
 # `stall` never returns, so the thread is inside the call when finalization starts. A finalizer then
-# releases the GIL until the thread has tried to take it, which is when CPython ends the thread.
+# releases the GIL until the thread has tried to take it, which is when CPython stops the thread.
 STALLED = """
 import logdrive, logging, os, sys, threading, time, warnings, weakref
 url = sys.argv[1]
@@ -70,28 +70,6 @@ CALLS = {
 def test_a_daemon_thread_in_python_code_below_a_native_call(programs, tmp_path, call):
     source = STALLED.format(work=f"    {CALLS[call]}\nkept = [client.stream('audit')]")
     assert programs.run(source, f"file://{tmp_path}/app.log") == "finalized"
-
-
-def test_a_thread_that_has_logged_still_exits_outside_native_calls(programs):
-    """Libraries join such threads in their destructors."""
-    source = """
-        import ctypes, logdrive, threading, os, sys
-        client = logdrive.Client("memory://")
-        libc = ctypes.CDLL(None)
-        has_logged = threading.Event()
-
-        @ctypes.CFUNCTYPE(None, ctypes.c_void_p)
-        def work(_):
-            client.info("x")
-            has_logged.set()
-            libc.pthread_exit(None)
-
-        thread = ctypes.c_ulong()
-        assert libc.pthread_create(ctypes.byref(thread), None, work, None) == 0
-        has_logged.wait()
-        assert libc.pthread_join(thread, None) == 0
-    """
-    programs.run(source)
 
 
 LATE = """

@@ -130,7 +130,7 @@ MASKS = {
     "filter": mask_by_filter,
     "handler's method": lambda handler: setattr(handler, "format", Masking().format),
     "formatter's method": lambda handler: setattr(handler.formatter, "format", Masking().format),
-    **({"replacement": mask_by_replacement} if sys.version_info >= (3, 12) else {}),
+    "replacement": mask_by_replacement,
 }
 
 
@@ -471,7 +471,7 @@ def test_the_exception_of_a_child_is_sent(programs, receiver, method):
     """
     ended = run(programs, source, method, PYTHON_LOGDRIVE_URL=receiver.url(name="shop"))
     assert [it["attributes"]["exception.type"] for it in receiver.records()] == ["builtins.ValueError"]
-    assert "ValueError" in ended.stderr and ("_uncaught.py" not in ended.stderr or sys.version_info < (3, 11))
+    assert "ValueError" in ended.stderr and "_uncaught.py" not in ended.stderr
 
 
 @pytest.mark.parametrize("set_up", ["follow(url)", "follow(url, recorder='debug')", "basicConfig(url, stream=sys.stdout)"])
@@ -547,19 +547,6 @@ def test_a_console_still_sets_the_variables_of_sys(programs, receiver):
     followed = run(programs, source, PYTHON_LOGDRIVE_URL=receiver.url())
 
     assert (followed.returncode, followed.stdout) == (0, alone.stdout)
-
-
-def test_exceptiongroup_installs_its_hook_behind_ours(programs, receiver, tmp_path):
-    package = tmp_path / "exceptiongroup"
-    package.mkdir()
-    # What the package does on Python 3.10.
-    (package / "__init__.py").write_text("import sys\nif sys.excepthook is sys.__excepthook__: sys.excepthook = lambda *_: print('group')")
-    source = "import sys, exceptiongroup\nsys.excepthook(KeyError, KeyError('sku'), None)"
-
-    ended = run(programs, source, PYTHON_LOGDRIVE_URL=receiver.url(), PYTHONPATH=str(tmp_path))
-
-    assert ended.stdout == "group\n"
-    assert [it["attributes"]["exception.message"] for it in receiver.records()] == ["'sku'"]
 
 
 @pytest.mark.parametrize("typo", ["prnt(1)", "1 +* 2"])

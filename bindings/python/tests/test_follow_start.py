@@ -34,17 +34,13 @@ def test_the_entry_point_of_the_start_file_imports_logdrive_only_for_the_variabl
     assert receiver.messages() == ["order"]
 
 
-def test_a_subinterpreter_prints_at_most_one_line(programs, down):
+def test_a_subinterpreter_prints_one_line(programs, down):
     source = """
-        try:
-            import _interpreters as interpreters
-        except ImportError:
-            import _xxsubinterpreters as interpreters
-        interpreters.destroy(interpreters.create())
+        from concurrent import interpreters
+        interpreters.create().close()
     """
     ended = run(programs, source, PYTHON_LOGDRIVE_URL=down)
-    # Earlier versions load the native module there.
-    warnings = ["logdrive: the records of a subinterpreter are not sent"] * (sys.version_info >= (3, 12))
+    warnings = ["logdrive: the records of a subinterpreter are not sent"]
     assert (ended.returncode, [it.partition(";")[0] for it in ended.stderr.splitlines()]) == (0, warnings)
 
 

@@ -222,17 +222,15 @@ def test_levels_and_filters_of_the_handler(client, receiver, log, handler):
     client.set_level("error")
     log.info("below the client's")
     client.set_level("trace")
-    if sys.version_info >= (3, 12):
 
-        def replace(record):
-            other = logging.makeLogRecord(record.__dict__)
-            other.msg = "replaced"
-            return other
+    def replace(record):
+        other = logging.makeLogRecord(record.__dict__)
+        other.msg = "replaced"
+        return other
 
-        handler.addFilter(replace)
-        log.info("original")
-    expected = ["no matter"] + ["replaced"] * (sys.version_info >= (3, 12))
-    assert [text for _, text, _ in arrived(client, receiver)] == expected
+    handler.addFilter(replace)
+    log.info("original")
+    assert [text for _, text, _ in arrived(client, receiver)] == ["no matter", "replaced"]
 
 
 def test_errors_go_to_handle_error(client, receiver, log, handler, monkeypatch):
@@ -353,8 +351,8 @@ def test_records_of_other_makes(client, receiver, log, handler):
 def test_records_that_are_none_go_to_handle_error(handler, monkeypatch):
     failures = []
     monkeypatch.setattr(handler, "handleError", failures.append)
-    # From Python 3.12 on, `Filterer.filter` returns the record, and so discards a false one.
-    records = [1, object()] if sys.version_info >= (3, 12) else [None, 1, object()]
+    # `Filterer.filter` returns the record, and so discards a false one.
+    records = [1, object()]
     for record in records:
         handler.handle(record)
     assert failures == records
@@ -376,7 +374,7 @@ def test_through_a_queue(client, receiver, log):
 
 
 def test_the_lock_is_there_and_is_not_taken(client, receiver, log, handler):
-    """Since 3.13 logging uses it as a context manager; our own writing does not wait for it."""
+    """logging uses it as a context manager; our own writing does not wait for it."""
     with handler.lock:
         handler.setLevel(logging.INFO)
         thread = threading.Thread(target=log.info, args=("while locked",))

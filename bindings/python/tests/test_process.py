@@ -1,7 +1,6 @@
 """Forks, signals and the end of a process."""
 
 import signal
-import sys
 
 import pytest
 from conftest import PATIENCE_SECONDS, wait_until
@@ -326,11 +325,8 @@ def test_killed_by_a_signal_nothing_accepted_is_lost(programs, receiver):
 
 def test_subinterpreters_are_refused_clearly(programs):
     source = """
-try:
-    import _interpreters as interpreters
-except ImportError:
-    import _xxsubinterpreters as interpreters
-import logdrive, sys
+from concurrent import interpreters
+import logdrive
 inner = interpreters.create()
 program = '''
 try:
@@ -340,56 +336,8 @@ except ImportError as error:
 else:
     print("imported")
 '''
-interpreters.run_string(inner, program)
-if sys.version_info >= (3, 14):
-    interpreters.destroy(inner)
+inner.exec(program)
+inner.close()
 """
     output = programs.run(source)
-    if sys.version_info >= (3, 12):
-        assert output.startswith("ImportError") and "interpreter" in output
-    else:
-        # The interpreters share the module itself, and the one lock; nobody asks it.
-        assert output == "imported\n"
-
-
-if sys.version_info < (3, 12):
-    # Later versions refuse the import.
-    SUBINTERPRETER = """
-import _xxsubinterpreters as interpreters, sys
-def run(program):
-    inner = interpreters.create(isolated=False)
-    setup = "import logdrive, logging; handler = logdrive.Handler(url); logging.root.addHandler(handler)"
-    # CPython's _decimal prints a warning when a second interpreter loads it.
-    interpreters.run_string(inner, "import sys; sys.modules['_decimal'] = None")
-    interpreters.run_string(inner, setup, {"url": sys.argv[1]})
-    interpreters.run_string(inner, program)
-    interpreters.destroy(inner)
-"""
-
-    def test_subinterpreters_end_after_a_handler_has_logged(programs, receiver):
-        source = SUBINTERPRETER + """
-for number in range(2):
-    run(f"logging.error('interpreter %d', {number})")
-"""
-        programs.run(source, receiver.url())
-        assert receiver.messages() == ["interpreter 0", "interpreter 1"]
-
-    def test_a_subinterpreter_ends_after_a_close_during_an_outage(programs, receiver):
-        receiver.kill()
-        source = SUBINTERPRETER + """run("logging.error('stored'); handler.close()")"""
-        programs.run(source, receiver.url(**{"close.deadline": "500ms"}) + "&warnings=false")
-
-    def test_a_subinterpreter_follows_level_changes_when_it_logs(programs, receiver):
-        source = SUBINTERPRETER + """
-run('''
-import os, subprocess, time
-logging.error("started")
-for change, is_enabled in (("debug", True), ("--reset", False)):
-    command = [os.environ["BINARY"], "level", "shop", change, "--dir", os.environ["LOGDRIVE_RING_DIR"]]
-    subprocess.run(command, check=True, capture_output=True)
-    while logging.root.isEnabledFor(logging.DEBUG) != is_enabled:
-        logging.error("waiting")
-        time.sleep(0.02)
-''')
-"""
-        programs.run(source, receiver.url(name="shop"))
+    assert output.startswith("ImportError") and "interpreter" in output

@@ -33,11 +33,9 @@ from logdrive._native import VERSION as __version__
 from logdrive._native import Logger
 from logdrive._types import DeliveryWarning
 
-# `typing` takes longer to import than all of logdrive.
-TYPE_CHECKING = False
-if TYPE_CHECKING:
-    from logdrive._logged_record import LoggedRecord
-    from logdrive._middleware import ASGIMiddleware, WSGIMiddleware, request_id
+# These need `typing`, which takes longer to import than all of logdrive.
+lazy from logdrive._logged_record import LoggedRecord
+lazy from logdrive._middleware import ASGIMiddleware, WSGIMiddleware, request_id
 
 __all__ = [
     "ASGIMiddleware",
@@ -61,25 +59,6 @@ __all__ = [
     "request_id",
     "why_not_accelerated",
 ]
-
-
-def __getattr__(name: str) -> object:
-    """Imports a module when one of its names is first used. Bundlers find only import statements."""
-    module: object
-    if name == "LoggedRecord":
-        import logdrive._logged_record as module
-    elif name in ("ASGIMiddleware", "WSGIMiddleware", "request_id"):
-        import logdrive._middleware as module
-    else:
-        raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
-
-    globals()[name] = getattr(module, name)
-    return globals()[name]
-
-
-def __dir__() -> list[str]:
-    return sorted({*globals(), *__all__})
-
 
 # Python reads no start-up file of ours after `pip install --target`, or in a bundle.
 _follow.start_from_variable()

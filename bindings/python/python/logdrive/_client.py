@@ -12,11 +12,9 @@ from logdrive._types import DeliveryWarning
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from typing import Any, TypeVar
+    from typing import Any, Self
 
     from logdrive._logged_record import LoggedRecord
-
-    _Self = TypeVar("_Self", bound="Client")
 
 _Callback = Callable[[DeliveryWarning], object]
 _LEVELS = ("trace", "debug", "info", "warn", "error", "fatal")
@@ -50,14 +48,14 @@ class Client(_native.Client):
     _is_shared = False
 
     def __new__(
-        cls: type[_Self],
+        cls,
         url: str | None = None,
         /,
         *,
         on_warning: _Callback | None = None,
         fail_fast: bool | None = None,
         **options: Any,
-    ) -> _Self:
+    ) -> Self:
         # A warning reaches only one callback, so clients with different ones are not shared.
         client = super().__new__(cls, url, id(on_warning) if cls._is_shared else None, **options)
         if client.failure is not None:
@@ -97,7 +95,7 @@ class Client(_native.Client):
         records = self._take_records()
         return [LoggedRecord(level, topic, key, text, dict(pairs)) for level, topic, key, text, pairs in records]
 
-    def __enter__(self: _Self) -> _Self:
+    def __enter__(self) -> Self:
         return self
 
     def __exit__(

@@ -12,14 +12,11 @@ from __future__ import annotations
 import atexit
 import os
 import sys
-import threading
-import time
 import weakref
 from collections.abc import Callable
 from types import ModuleType
 
 from logdrive import _native, _printing, _signals, _uncaught, _unsent, _uvicorn
-from logdrive._interpreter import IS_SUBINTERPRETER
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -27,8 +24,6 @@ if TYPE_CHECKING:
 
 # Behind the application's own finalizers, whose default is above 0.
 _FINALIZER_PRIORITY = -100
-# Four of the default switch intervals, after each of which a waiting thread notices finalization.
-_DAEMON_THREADS_SECONDS = 0.02
 
 # A `WeakSet` cannot be listed while another thread adds to it.
 _clients: set[weakref.ref[Client]] = set()
@@ -79,10 +74,6 @@ def _end_all() -> None:
 def _at_exit() -> None:
     _flush_all()
     _keep_globals()
-    if sys.version_info < (3, 11) and threading.active_count() > 1:
-        module = ModuleType("logdrive._daemon_threads")
-        vars(module)["pause"] = _Pause()
-        sys.modules[module.__name__] = module
     util = sys.modules.get("multiprocessing.util")
     if util is not None and not util.is_exiting() and util.process.active_children():
         # The exit handler of multiprocessing runs after this one. It terminates the remaining
@@ -112,16 +103,6 @@ class _End:
 
     def __del__(self, end: Callable[[], None] = _native._end_at_exit) -> None:
         end()
-
-
-class _Pause:
-    """Lets the daemon threads that wait for the GIL end before their interpreter is freed.
-
-    In Python 3.10 they write to it when they end, and crash if our exit handler has reused its memory.
-    """
-
-    def __del__(self, sleep: Callable[[float], None] = time.sleep) -> None:
-        sleep(_DAEMON_THREADS_SECONDS)
 
 
 def _keep_globals() -> None:
@@ -155,9 +136,7 @@ def _finalize_with_multiprocessing() -> None:
     util.register_after_fork(_end_all, register)
 
 
-# The process outlives a subinterpreter.
-if not IS_SUBINTERPRETER:
-    atexit.register(_at_exit)
-    atexit.register(id, _EndAfterInterrupt())
+atexit.register(_at_exit)
+atexit.register(id, _EndAfterInterrupt())
 if sys.platform != "win32":
     os.register_at_fork(after_in_child=_finalize_with_multiprocessing)

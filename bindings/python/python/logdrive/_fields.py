@@ -54,7 +54,6 @@ def of_disabled_call(name: str, level: int, text: str, caller: FrameType, time: 
     record.lineno, record.funcName = caller.f_lineno, caller.f_code.co_name
     record.process, record.processName = process(True), process_name(True)
     record.thread, record.threadName = thread(True), thread_name(True)
-    if hasattr(record, "taskName"):
-        task = _requests.current_task() if getattr(logging, "logAsyncioTasks") else None
-        setattr(record, "taskName", task and getattr(task, "get_name")())
+    task = _requests.current_task() if getattr(logging, "logAsyncioTasks") else None
+    setattr(record, "taskName", task and getattr(task, "get_name")())
     return record

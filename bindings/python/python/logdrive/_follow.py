@@ -34,7 +34,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from typing import Any
 
-# `logdrive.pth` and `_logdrive_start` name it too. It does not start with `LOGDRIVE_`, because programs
+# `_logdrive_start` names it too. It does not start with `LOGDRIVE_`, because programs
 # in other languages share the environment, and take such a variable for a mistyped option.
 _VARIABLE = "PYTHON_LOGDRIVE_URL"
 # How much longer a worker waits for a silent server if `close.deadline` is set, which suggests a slow one.

@@ -10,7 +10,7 @@ REDACTED = "[REDACTED]"
 # Holds the application's own level, if a record below it may have been passed on only for logdrive.
 OWN_LEVEL_FIELD = "_logdrive_own_level"
 BLANK_RECORD = logging.LogRecord("", 0, "", 0, "", (), None)
-STANDARD_FIELDS = {*vars(BLANK_RECORD), "message", "asctime", "taskName"}
+STANDARD_FIELDS = {*vars(BLANK_RECORD), "message", "asctime"}
 STANDARD_FIELDS.add(OWN_LEVEL_FIELD)
 
 # The SGR sequences with which a formatter colours its line for a terminal.

@@ -29,7 +29,6 @@ from logdrive import (
 )
 from logdrive._client import Client, SharedClient
 from logdrive._errors import Error
-from logdrive._interpreter import IS_SUBINTERPRETER
 from logdrive._native import Logger
 from logdrive._reports import Reports
 
@@ -185,7 +184,7 @@ class Handler(_native.RecordHandler, logging.Handler):
 
     def _offer_fast_path(self) -> None:
         if not self._prints_itself and not self._has_late_mixin() and _originals.is_plain(_originals.default_formatter()):
-            needs_emit = self._extras is False or self._thread_name or IS_SUBINTERPRETER
+            needs_emit = self._extras is False or self._thread_name
             self._enable_fast_path(self._describe_originals(), needs_emit)
 
     def _describe_originals(self) -> _originals.Originals:
@@ -223,8 +222,6 @@ class Handler(_native.RecordHandler, logging.Handler):
     def emit(self, record: logging.LogRecord) -> None:
         """Formats and sends a record."""
         try:
-            if IS_SUBINTERPRETER:
-                _levels.poll()
             if self._prints_itself:
                 self._print(record, self._redacted_line(record, self.format) + self.terminator)
             if not self._only_prints and not self._send_quickly(record):

@@ -14,8 +14,6 @@ if TYPE_CHECKING:
 
 # By the name of each module that has yet to be imported.
 _callbacks: dict[str, Callable[[Any], None]] = {}
-# By the name of a module, what makes the context in which it runs.
-_contexts: dict[str, Callable[[], contextlib.AbstractContextManager[None]]] = {}
 # The modules for which the other finders are being asked. Some of them ask all finders in turn.
 _sought: set[str] = set()
 
@@ -30,12 +28,6 @@ def when_imported(name: str, callback: Callable[[Any], None]) -> None:
         _patches.add_finder(_Finder)
 
 
-def while_importing(name: str, context: Callable[[], contextlib.AbstractContextManager[None]]) -> None:
-    """Has a module run in a context, if it is imported from now on."""
-    _contexts[name] = context
-    _patches.add_finder(_Finder)
-
-
 def _call(callback: Callable[[Any], None], module: Any) -> None:
     # Another version or a test's mock may lack what the callback expects. The import must still succeed.
     with contextlib.suppress(Exception):
@@ -43,12 +35,11 @@ def _call(callback: Callable[[Any], None], module: Any) -> None:
 
 
 class _Finder:
-    """Finds a module with a callback or a context as the other finders do, but with our loader."""
+    """Finds a module with a callback as the other finders do, but with our loader."""
 
     @staticmethod
     def find_spec(fullname: str, path: Any = None, target: Any = None) -> Any:
-        is_awaited = fullname in _callbacks or fullname in _contexts
-        if not is_awaited or fullname in _sought:
+        if fullname not in _callbacks or fullname in _sought:
             return None
 
         _sought.add(fullname)
@@ -75,10 +66,7 @@ class _Loader:
 
     def exec_module(self, module: Any) -> None:
         module.__loader__ = self._spec.loader = self._loader
-
-        context = _contexts.get(self._spec.name, contextlib.nullcontext)
-        with context():
-            self._loader.exec_module(module)
+        self._loader.exec_module(module)
 
         callback = _callbacks.pop(self._spec.name, None)
         if callback is not None:

@@ -2,7 +2,7 @@
 
 A thread polls the directives, from the creation of a handler and in each forked child. Where there
 is none, directives may only lower levels, because nothing would revert a raised one. That is so in
-the master of uWSGI, and in a subinterpreter, whose records call `poll`.
+the master of uWSGI.
 
 The thread calls no function that a test would patch, such as those of `time`, `os` and `logging`.
 """
@@ -14,7 +14,6 @@ import contextlib
 import os
 import re
 import sys
-import time
 import warnings
 import weakref
 from collections.abc import Callable
@@ -33,7 +32,6 @@ from logdrive import (
     _temporary,
     _unsent,
 )
-from logdrive._interpreter import IS_SUBINTERPRETER
 from logdrive._wanted import NUMBERS, OFF, Wanted
 
 TYPE_CHECKING = False
@@ -61,15 +59,13 @@ _FRAMEWORKS = (_structlog_levels.apply, _loguru_levels.apply)
 _allocate_lock = _unpatched(_thread, "allocate_lock")
 _start_new_thread = _unpatched(_thread, "start_new_thread")
 # The `Following` of each handler or factory, which has a `target`. `logging` holds its locks while
-# it calls us, so no wait here is without a limit. Single operations and `list` are atomic, but before
-# Python 3.12 `copy` is not: it can start a garbage collection, which removes entries.
+# it calls us, so no wait here is without a limit. Single operations and `list` are atomic.
 _sources: dict[weakref.ref[Any], Any] = {}
 # The process that the locks belong to. A server may fork without running Python's hooks.
 _process = _native._process_number()
 _updating = _allocate_lock()
 # Held while the thread runs.
 _running = _allocate_lock()
-_next_poll = 0.0
 _polls_with_clauses = 0
 _has_uwsgi_hook = False
 # Whether there has ever been a directive, a flight recorder or a middleware. Until then, only a new
@@ -83,8 +79,7 @@ def register(source: Any) -> None:
     def forget(dead: weakref.ref[Any], sources: dict[Any, Any] = _sources) -> None:
         sources.pop(dead, None)
 
-    # A subinterpreter polls too rarely for the command to wait for it.
-    _sources[weakref.ref(source, forget)] = None if IS_SUBINTERPRETER else source.target._follow()
+    _sources[weakref.ref(source, forget)] = source.target._follow()
     # The application has yet to attach the handler and to set its levels.
     _recording.before_next_call(update)
     if update():
@@ -102,7 +97,7 @@ def start_thread() -> None:
     """Starts the polling thread, unless this process has one or must not have one."""
     if _process != _native._process_number():
         _forget_parent()
-    if IS_SUBINTERPRETER or _defers_to_uwsgi_workers() or not _running.acquire(blocking=False):
+    if _defers_to_uwsgi_workers() or not _running.acquire(blocking=False):
         return
     try:
         # The kernel would give our thread any signal that the program's own threads block.
@@ -129,15 +124,6 @@ def _defers_to_uwsgi_workers() -> bool:
 
         _patches.UWSGI.install(uwsgi, "post_fork_hook", in_worker)
     return True
-
-
-def poll() -> None:
-    """Applies the current directives, at most once per interval."""
-    global _next_poll
-    now = time.monotonic()
-    if now >= _next_poll:
-        _next_poll = now + _INTERVAL_SECONDS
-        update()
 
 
 def _run() -> None:
@@ -292,7 +278,7 @@ def _find_origins(rules: _native.Rules) -> list[tuple[str, str]]:
 
 
 def _before_fork() -> None:
-    """Python 3.12 warns of a fork beside any thread. Ours is safe: it leaves the child no lock held."""
+    """Python warns of a fork beside any thread. Ours is safe: it leaves the child no lock held."""
     entry = ("ignore", re.compile(_FORK_WARNING, re.IGNORECASE), DeprecationWarning, None, 0)
     with contextlib.suppress(OSError, ValueError):
         if _running.locked() and len(os.listdir("/proc/self/task")) == 2:
@@ -317,6 +303,4 @@ def _after_fork() -> None:
 
 
 if hasattr(os, "register_at_fork"):
-    os.register_at_fork(after_in_child=_after_fork)
-    if sys.version_info >= (3, 12):
-        os.register_at_fork(before=_before_fork)
+    os.register_at_fork(before=_before_fork, after_in_child=_after_fork)

@@ -1,9 +1,7 @@
 import logging
 from collections.abc import Callable
 from os import PathLike
-from typing import Any, final
-
-from typing_extensions import Self, disjoint_base
+from typing import Any, Self, disjoint_base, final
 
 from logdrive._observing import Shortcut
 from logdrive._originals import Bypass, Originals

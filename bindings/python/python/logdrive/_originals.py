@@ -12,7 +12,7 @@ from collections.abc import Callable
 from logging import Logger
 from types import BuiltinFunctionType, FunctionType
 
-from logdrive import _formatting, _native
+from logdrive import _native
 
 FORMATTER_METHODS = ("format", "formatMessage", "formatException", "formatStack")
 # What turns a record into text, as paths from the `logging` module.
@@ -81,10 +81,6 @@ class Bypass:
         self.get_frame = sys._getframe
         self.harmless_modules = _HARMLESS_MODULES
         self.function_class = FunctionType
-        # Whether `LogRecord` calls `time.time_ns` instead of `time.time`.
-        self.has_nanosecond_clock = sys.version_info >= (3, 13)
-        # Whether it truncates `msecs`.
-        self.has_whole_milliseconds = sys.version_info >= (3, 12) or _formatting.BLANK_RECORD.msecs % 1 == 0
 
 
 def _of_finding() -> list[Attribute]:
@@ -92,8 +88,7 @@ def _of_finding() -> list[Attribute]:
     variables = vars(logging)
     file = variables.get("_srcfile")
     is_own_file = file == os.path.normcase(logging.Filterer.__init__.__code__.co_filename)
-    functions = [name for name in ("currentframe", "_is_internal_frame") if name in variables]
-    found: list[Attribute] = [(variables, name, known(logging, name)) for name in functions]
+    found: list[Attribute] = [(variables, name, known(logging, name)) for name in ("currentframe", "_is_internal_frame")]
     return [*found, (variables, "_srcfile", file if is_own_file else _UNKNOWN)]
 
 

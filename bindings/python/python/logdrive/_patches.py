@@ -16,7 +16,7 @@ stays unless its end is listed:
 * BOOTSTRAP: `BaseProcess._bootstrap` of `multiprocessing`, for `follow`.
 * `add_to_config`: an entry in `_config` of its processes, for `follow`.
 * `add_finder`: the first entry of `sys.meta_path`, for `follow`, which waits for the imports of
-  `multiprocessing`, `code`, exceptiongroup, loguru and structlog.
+  `multiprocessing`, `code`, loguru and structlog.
 * ADD_HANDLER: `logging.Logger.addHandler`, for `PYTHON_LOGDRIVE_URL`, until the program's log has a handler.
 * ABRUPT_EXIT: `os._exit`, `os.execv` and `os.execve`, for `PYTHON_LOGDRIVE_URL`.
 * SIGNAL: `_signal.signal`, for any client.

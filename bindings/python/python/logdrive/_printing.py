@@ -8,13 +8,13 @@ import threading
 from types import FunctionType
 
 # These hooks print an exception as it is, or pass it on to the hook in one of these variables.
-_PLAIN_PACKAGES = ("apport_python_hook", "exceptiongroup", "logdrive", "rich", "sentry_sdk", "typer")
+_PLAIN_PACKAGES = ("apport_python_hook", "logdrive", "rich", "sentry_sdk", "typer")
 _EARLIER_HOOKS = ("earlier_hook", "old_excepthook", "_original_except_hook")
 
 
 def is_plain(hook: object) -> bool:
     """Returns whether a hook is Python's own or that of a known package, as are all that it calls."""
-    if hook is sys.__excepthook__ or hook is getattr(threading, "__excepthook__", None):
+    if hook is sys.__excepthook__ or hook is threading.__excepthook__:
         return True
     if type(hook) is not FunctionType or str(hook.__globals__.get("__name__")).partition(".")[0] not in _PLAIN_PACKAGES:
         return False

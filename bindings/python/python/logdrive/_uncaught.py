@@ -2,18 +2,17 @@
 
 Only a wrapper in `sys.excepthook` sees what a program or a later hook passes on. `sys.__excepthook__` stays
 as it is, because a program calls it to print without reporting, and PyQt aborts if both are the same.
-The modules `code` and `exceptiongroup` also compare the two, so the wrapper is hidden from them.
+The module `code` also compares the two, so the wrapper is hidden from it.
 """
 
 from __future__ import annotations
 
 import atexit
-import contextlib
 import logging
 import sys
 import threading
 import traceback
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from types import TracebackType
 
 from logdrive import _imports, _native, _patches, _printing
@@ -22,7 +21,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from typing import Any
 
-# The methods in which consoles, including those of Python 3.13 and IDLE, pass their user's errors to `sys.excepthook`.
+# The methods in which consoles, including Python's own and IDLE's, pass their user's errors to `sys.excepthook`.
 _CONSOLE_METHODS = ("runcode", "showsyntaxerror", "showtraceback")
 
 # The `id` of each exception that a hook is reporting, until a handler gets a record with it.
@@ -58,7 +57,6 @@ def watch_for_follower(send: Callable[[logging.LogRecord], None], observe_all: C
     _hook(sys)
     _hook(threading)
     _imports.when_imported("code", _hide_from_consoles)
-    _imports.while_importing("exceptiongroup", _unhooked)
 
     atexit.register(_send_last)
 
@@ -109,20 +107,6 @@ def _hide_from_consoles(module: Any) -> None:
     # A program may have a module of its own with this name.
     if hasattr(module, "InteractiveInterpreter"):
         _patches.CONSOLES.install(module, "sys", _SysOfConsoles())
-
-
-@contextlib.contextmanager
-def _unhooked() -> Iterator[None]:
-    """On Python 3.10, `exceptiongroup` prints the members of a group only if it finds Python's own hook."""
-    if not _is_ours(sys.excepthook):
-        yield
-        return
-
-    _patches.EXCEPTIONS.remove(sys, "excepthook")
-    try:
-        yield
-    finally:
-        _hook(sys)
 
 
 def _is_at_prompt() -> bool:
@@ -192,7 +176,7 @@ def _send_if_failure(error: BaseException, shows_message: bool) -> None:
 
 
 def watch_workers(base: Any) -> None:
-    """Patches `BaseProcess`, which prints the exception of its `run` without any hook, in recent Pythons before its finalizers run."""
+    """Patches `BaseProcess`, which prints the exception of its `run` without any hook, before its finalizers run."""
     original = base._bootstrap
 
     def bootstrap(process: Any, *arguments: Any, **keywords: Any) -> Any:

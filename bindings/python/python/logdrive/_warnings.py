@@ -73,7 +73,7 @@ def issue(warning: DeliveryWarning, stacklevel: int = 1) -> None:
 
 def _is_captured() -> bool:
     """`logging.captureWarnings` replaces this function."""
-    return getattr(warnings.showwarning, "__module__", None) not in ("warnings", "_py_warnings")
+    return getattr(warnings.showwarning, "__module__", None) != "_py_warnings"
 
 
 def _may_wait_for_itself() -> bool:

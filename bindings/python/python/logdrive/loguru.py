@@ -25,7 +25,6 @@ from typing import Any, TextIO
 from logdrive import _exceptions, _levels, _loguru_format
 from logdrive._formatting import OWN_LEVEL_FIELD
 from logdrive._handler import Handler
-from logdrive._interpreter import IS_SUBINTERPRETER
 from logdrive._masking import Masking
 from logdrive._native import Logger
 from logdrive._wanted import OFF
@@ -73,9 +72,7 @@ class Sink:
         fields = _loguru_format.fields_of(event)
         if self._own_level is not None and fields["levelno"] < self._own_level:
             fields[OWN_LEVEL_FIELD] = OFF
-        if IS_SUBINTERPRETER:
-            _levels.poll()
-        elif not self._has_written:
+        if not self._has_written:
             # loguru has only now shown that it has added the sink.
             self._has_written = True
             _levels.update()
