@@ -49,7 +49,7 @@ def test_every_program_of_the_readme_runs(programs, receiver, number):
 FORKING = """
 import logdrive, logging, multiprocessing, sys
 logdrive.follow(sys.argv[1])
-logging.basicConfig(handlers=[logging.FileHandler("app.log")])
+logging.basicConfig(handlers=[logging.FileHandler(f"{__file__}.log")])
 logging.error("imported")
 
 if __name__ == "__main__":
