@@ -13,7 +13,6 @@
 //! The threads use the main thread's CPU affinity, and never a real-time priority.
 
 pub(crate) mod cancel;
-pub(crate) mod forced_unwind;
 pub(crate) mod local;
 pub(crate) mod thread_end;
 #[cfg(not(target_vendor = "apple"))]
