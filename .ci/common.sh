@@ -185,5 +185,6 @@ create_host() {
 # Maven's own runs are too short to gain from the optimising JIT compiler.
 maven() {
     MAVEN_OPTS="-XX:TieredStopAtLevel=1 -Djansi.noreset=true ${MAVEN_OPTS:-}" \
-        mvn --batch-mode --no-transfer-progress -Dmaven.repo.local="$target_dir/maven" "$@"
+        mvn --batch-mode --no-transfer-progress --ignore-transitive-repositories \
+        -Dmaven.repo.local="$target_dir/maven" "$@"
 }

@@ -1,14 +1,19 @@
 # What the packages are tested on: each platform's C library, and the interpreters that can be had
 # for it. Sourced after toolchain.sh. Everything is unpacked under $tools; nothing is installed.
 
-# Usage: unpack_debian DIRECTORY ARCHITECTURE PACKAGE...
+# Usage: unpack_debian DIRECTORY RELEASE ARCHITECTURE PACKAGE...
 unpack_debian() {
     local state=$1/.apt deb
     mkdir -p "$state"/{lists/partial,cache,debs}
-    local options=(-qq -o "APT::Architecture=$2" -o "APT::Architectures=$2" -o APT::Sandbox::User=root
+    local mirror keys=/usr/share/keyrings/debian-archive-keyring.gpg
+    mirror=$(apt-get indextargets --no-release-info --format '$(REPO_URI)' 'Release: bookworm' | sed -n 1p)
+    echo "deb [signed-by=$keys] $mirror $2 main" >"$state/sources.list"
+
+    local options=(-qq -o "APT::Architecture=$3" -o "APT::Architectures=$3" -o APT::Sandbox::User=root
+        -o "Dir::Etc::SourceList=$state/sources.list" -o Dir::Etc::SourceParts=/dev/null
         -o "Dir::State::Lists=$state/lists" -o "Dir::Cache=$state/cache" -o Dir::State::Status=/dev/null)
     apt-get "${options[@]}" update
-    (cd "$state/debs" && apt-get "${options[@]}" download "${@:3}")
+    (cd "$state/debs" && apt-get "${options[@]}" download "${@:4}")
     for deb in "$state"/debs/*.deb; do dpkg-deb --extract "$deb" "$1"; done
     rm -r "$state"
 }
@@ -32,7 +37,7 @@ install_runtimes() {
     launcher "$bin/run-static" "${emulator[@]}"
     launcher "$bin/cc" "$tools/python/bin/python" -m ziglang cc -target "$(zig_target "$1")"
     if [[ $1 == *-musl ]]; then
-        unpack_debian "$root/musl" "$debian" musl
+        unpack_debian "$root/musl" bookworm "$debian" musl
         launcher "$bin/run-dynamic" "${emulator[@]}" "$(find "$root/musl" -type f -name libc.so)"
     else
         CONDA_OVERRIDE_GLIBC=$glibc_floor micromamba create --quiet --yes --prefix "$root/conda" \
@@ -42,8 +47,12 @@ install_runtimes() {
         launcher "$bin/run-dynamic" "${run[@]}"
         launcher "$bin/python" "${run[@]}" "$root/conda/bin/python3"
         if [ "$processor" = aarch64 ]; then
-            unpack_debian "$root/jvm" arm64 "openjdk-17-jre-headless" libc6 libgcc-s1 libstdc++6 zlib1g
-            launcher "$bin/java" "${emulator[@]}" -L "$root/jvm" "$root"/jvm/usr/lib/jvm/java-17-*/bin/java
+            # Debian 12 has no Java 25.
+            unpack_debian "$root/jvm" trixie arm64 openjdk-25-jre-headless libc6 libgcc-s1 libstdc++6 zlib1g
+            ln -s usr/lib "$root/jvm/lib"
+            # The links to its settings would lead to the host's /etc.
+            find "$root/jvm" -lname '/etc/*' -exec sh -c 'ln -sfn "$1$(readlink "$2")" "$2"' sh "$root/jvm" {} \;
+            launcher "$bin/java" "${emulator[@]}" -L "$root/jvm" "$root"/jvm/usr/lib/jvm/java-25-*/bin/java
         else
             launcher "$bin/java" "$(command -v java)"
         fi

@@ -6,7 +6,7 @@
     LOGHUB=DIR target/peers/python/bin/python benches/delivery/run.py cost \\
         --prefix PREFIX --jar JAR --python VENV/bin/python
 
-It also needs g++, JDK 17 and Go. All Python senders run in VENV, so install logdrive there, and the
+It also needs g++, JDK 25 and Go. All Python senders run in VENV, so install logdrive there, and the
 confluent-kafka and OpenTelemetry packages that tests/peers/setup.sh names.
 cost.py, outage.py and catch_up.py describe the modes, and contenders.py has the peers'
 settings.

@@ -18,11 +18,7 @@ threads=$(($(nproc) > 1 ? $(nproc) - 1 : 1))
 if [ "${1:-}" = --short ]; then
     seconds=3 rates=(20000) options=(-wi 10 -i 11)
 fi
-# JDK 24 warns of native code that it was not told of, 17 warns of the option.
-native=
-if [ "$("$java" -version 2>&1 | grep -oE '[0-9]+' | head -1)" -ge 24 ]; then
-    native=--enable-native-access=ALL-UNNAMED
-fi
+native=--enable-native-access=ALL-UNNAMED
 
 build=(cargo build --manifest-path "$repository/Cargo.toml" --profile "$profile" --quiet)
 [ -n "${BIN:-}" ] || "${build[@]}" --features cli --bin logdrive

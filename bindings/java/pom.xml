@@ -16,17 +16,18 @@
   <properties>
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
     <!-- The jar is compiled against these; make java runs tests with other versions, too. -->
-    <logback.version>1.3.16</logback.version>
-    <log4j.version>2.25.3</log4j.version>
-    <dropwizard.version>3.0.16</dropwizard.version>
+    <logback.version>1.6.10</logback.version>
+    <log4j.version>2.26.1</log4j.version>
+    <dropwizard.version>5.0.3</dropwizard.version>
     <!-- Only the tests use these. -->
-    <juli.version>11.0.29</juli.version>
-    <jboss.version>2.1.19.Final</jboss.version>
+    <logstash.version>9.0</logstash.version>
+    <juli.version>11.0.30</juli.version>
+    <jboss.version>3.2.2.Final</jboss.version>
     <!-- Receiver and tools for the tests; make java sets it. -->
     <tests.binary>${project.basedir}/../../target/debug/logdrive</tests.binary>
     <!-- The tests mostly wait, so Surefire runs their classes in this many JVMs at once. -->
     <forkCount>3</forkCount>
-    <!-- Tags of tests that need other dependencies or another JVM; see the profile. -->
+    <!-- Tags of tests that need other dependencies. -->
     <tests.excluded>unsupported-versions</tests.excluded>
     <!-- Boot's mere presence configures Logback and Log4j, and fails with their old versions. -->
     <maven.test.dependency.excludes>org.springframework.boot:spring-boot</maven.test.dependency.excludes>
@@ -51,21 +52,21 @@
     <dependency>
       <groupId>io.micrometer</groupId>
       <artifactId>micrometer-core</artifactId>
-      <version>1.15.4</version>
+      <version>1.18.1</version>
       <scope>provided</scope>
       <optional>true</optional>
     </dependency>
     <dependency>
       <groupId>org.springframework.boot</groupId>
       <artifactId>spring-boot</artifactId>
-      <version>3.5.16</version>
+      <version>4.2.1</version>
       <scope>provided</scope>
       <optional>true</optional>
     </dependency>
     <dependency>
       <groupId>com.fasterxml.jackson.core</groupId>
       <artifactId>jackson-databind</artifactId>
-      <version>2.19.0</version>
+      <version>2.23.1</version>
       <scope>provided</scope>
       <optional>true</optional>
     </dependency>
@@ -97,19 +98,19 @@
     <dependency>
       <groupId>io.opentelemetry</groupId>
       <artifactId>opentelemetry-api</artifactId>
-      <version>1.68.0</version>
+      <version>1.69.1</version>
       <scope>test</scope>
     </dependency>
     <dependency>
       <groupId>org.junit.jupiter</groupId>
       <artifactId>junit-jupiter</artifactId>
-      <version>5.13.4</version>
+      <version>6.1.3</version>
       <scope>test</scope>
     </dependency>
     <dependency>
       <groupId>net.logstash.logback</groupId>
       <artifactId>logstash-logback-encoder</artifactId>
-      <version>8.1</version>
+      <version>${logstash.version}</version>
       <scope>test</scope>
     </dependency>
     <dependency>
@@ -127,7 +128,7 @@
     <dependency>
       <groupId>org.jboss.logging</groupId>
       <artifactId>jboss-logging</artifactId>
-      <version>3.5.3.Final</version>
+      <version>3.6.3.Final</version>
       <scope>test</scope>
     </dependency>
   </dependencies>
@@ -151,13 +152,29 @@
     <plugins>
       <plugin>
         <groupId>org.apache.maven.plugins</groupId>
+        <artifactId>maven-enforcer-plugin</artifactId>
+        <version>3.8.0</version>
+        <executions>
+          <execution>
+            <goals><goal>enforce</goal></goals>
+            <configuration>
+              <rules>
+                <requireJavaVersion><version>25</version></requireJavaVersion>
+                <requireMavenVersion><version>3.10</version></requireMavenVersion>
+              </rules>
+            </configuration>
+          </execution>
+        </executions>
+      </plugin>
+      <plugin>
+        <groupId>org.apache.maven.plugins</groupId>
         <artifactId>maven-resources-plugin</artifactId>
-        <version>3.3.1</version>
+        <version>3.5.0</version>
       </plugin>
       <plugin>
         <groupId>org.codehaus.mojo</groupId>
         <artifactId>exec-maven-plugin</artifactId>
-        <version>3.6.3</version>
+        <version>3.8.1</version>
         <executions>
           <execution>
             <id>native</id>
@@ -189,13 +206,15 @@
       <plugin>
         <groupId>org.apache.maven.plugins</groupId>
         <artifactId>maven-compiler-plugin</artifactId>
-        <version>3.14.1</version>
+        <version>3.16.0</version>
         <configuration>
-          <release>8</release>
-          <testRelease>17</testRelease>
+          <release>25</release>
           <showWarnings>true</showWarnings>
           <compilerArgs>
-            <arg>-Xlint:all,-options,-processing,-classfile</arg>
+            <!-- The warnings about exports assume that every user of the module has every framework. -->
+            <arg>-Xlint:all,-processing,-classfile,-exports,-missing-explicit-ctor</arg>
+            <!-- By default, a concatenation loads classes at its first run, which fails after an undeploy. -->
+            <arg>-XDstringConcat=inline</arg>
           </compilerArgs>
         </configuration>
         <executions>
@@ -217,16 +236,6 @@
             </configuration>
           </execution>
           <execution>
-            <id>module</id>
-            <goals><goal>compile</goal></goals>
-            <configuration>
-              <release>9</release>
-              <proc>none</proc>
-              <compileSourceRoots><root>${project.basedir}/src/main/java9</root></compileSourceRoots>
-              <multiReleaseOutput>true</multiReleaseOutput>
-            </configuration>
-          </execution>
-          <execution>
             <id>default-testCompile</id>
             <configuration>
               <proc>none</proc>
@@ -238,8 +247,9 @@
       <plugin>
         <groupId>org.apache.maven.plugins</groupId>
         <artifactId>maven-surefire-plugin</artifactId>
-        <version>3.5.4</version>
+        <version>3.7.0</version>
         <configuration>
+          <argLine>--enable-native-access=ALL-UNNAMED</argLine>
           <excludedGroups>${tests.excluded}</excludedGroups>
           <useModulePath>false</useModulePath>
           <trimStackTrace>false</trimStackTrace>
@@ -251,7 +261,7 @@
       <plugin>
         <groupId>org.apache.maven.plugins</groupId>
         <artifactId>maven-jar-plugin</artifactId>
-        <version>3.4.2</version>
+        <version>3.5.1</version>
         <configuration>
           <archive>
             <manifestEntries><Main-Class>io.logdrive.Extractor</Main-Class></manifestEntries>
@@ -262,7 +272,7 @@
             <!-- Only an automatic module can extend a framework that is on the class path. -->
             <id>default-jar</id>
             <configuration>
-              <excludes><exclude>META-INF/versions/**</exclude></excludes>
+              <excludes><exclude>module-info.class</exclude></excludes>
               <archive>
                 <manifestEntries><Automatic-Module-Name>io.logdrive</Automatic-Module-Name></manifestEntries>
               </archive>
@@ -275,9 +285,6 @@
             <configuration>
               <classifier>module</classifier>
               <outputDirectory>${project.build.directory}/module</outputDirectory>
-              <archive>
-                <manifestEntries><Multi-Release>true</Multi-Release></manifestEntries>
-              </archive>
             </configuration>
           </execution>
         </executions>
@@ -285,7 +292,7 @@
       <plugin>
         <groupId>org.apache.maven.plugins</groupId>
         <artifactId>maven-install-plugin</artifactId>
-        <version>3.1.4</version>
+        <version>3.2.0</version>
       </plugin>
     </plugins>
   </build>
@@ -296,11 +303,6 @@
       <id>without-native-library</id>
       <activation><os><name>!linux</name></os></activation>
       <properties><exec.skip>true</exec.skip></properties>
-    </profile>
-    <profile>
-      <id>without-virtual-threads</id>
-      <activation><jdk>[1.8,24)</jdk></activation>
-      <properties><tests.excluded>unsupported-versions,virtual-threads</tests.excluded></properties>
     </profile>
     <profile>
       <!-- This variable enforces limits on time, which hold only for a test that runs alone. -->

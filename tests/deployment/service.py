@@ -1,12 +1,13 @@
 """A service that follows an example's manifest, and its own list of accepted records."""
 
 import os
+import shutil
 import tempfile
 from pathlib import Path
 
 from podman import Manifest, Pod, Podman, wait_until
 
-JAVA = Path("/usr/bin/java").resolve()
+JAVA = Path(shutil.which("java")).resolve()
 PYTHON = Path(os.environ["SERVICE_PYTHON"])
 PROGRAMS = {
     "c": "/opt/shop",

@@ -25,7 +25,7 @@ JAVA
   <modelVersion>4.0.0</modelVersion>
   <groupId>shop</groupId><artifactId>$1</artifactId><version>1</version>
   <properties>
-    <maven.compiler.source>17</maven.compiler.source><maven.compiler.target>17</maven.compiler.target>
+    <maven.compiler.release>25</maven.compiler.release>
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
   </properties>
   <repositories><repository><id>packages</id><url>file://$repository</url></repository></repositories>
@@ -39,7 +39,7 @@ POM
     java -cp "$1/target/classes:$1/target/dependency/*" Service
 }
 
-service logback ch.qos.logback:logback-classic:1.5.38 <<XML
+service logback ch.qos.logback:logback-classic:1.6.10 <<XML
 <configuration>
   <appender name="logs" class="io.logdrive.logback.LogdriveAppender"><url>receivers://$address/shop</url></appender>
   <root level="INFO"><appender-ref ref="logs"/></root>

@@ -9,7 +9,7 @@ sources=$(cd "$(dirname "$0")" && pwd)
 . "$(dirname "$0")/../person"
 
 jar=$(echo "$packages"/logdrive-*[0-9].jar)
-javac --release 17 -cp "$jar" -d classes "$sources/Service.java"
+javac --release 25 -cp "$jar" -d classes "$sources/Service.java"
 java=("$RUNTIME/java" -Xint -XX:+UseSerialGC -cp "$jar:classes" Service "$(url java)")
 run_service() {
     if [ "$1" = crash ]; then

@@ -1,7 +1,7 @@
 // .ci/java-frameworks appends the recipe of docs/languages.md.
 plugins {
     application
-    id("com.gradleup.shadow") version "9.2.2"
+    id("com.gradleup.shadow") version "9.6.1"
 }
 
 repositories { mavenCentral() }

@@ -182,8 +182,6 @@ public final class Lease {
       return false;
     } catch (IllegalStateException shuttingDown) {
       return true;
-    } catch (SecurityException unknown) {
-      return false;
     }
   }
 

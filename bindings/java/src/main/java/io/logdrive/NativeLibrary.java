@@ -1,10 +1,7 @@
 package io.logdrive;
 
 import java.io.BufferedReader;
-import java.io.ByteArrayOutputStream;
 import java.io.File;
-import java.io.FileInputStream;
-import java.io.FileOutputStream;
 import java.io.IOException;
 import java.io.InputStream;
 import java.io.InputStreamReader;
@@ -38,12 +35,9 @@ import java.util.zip.CheckedInputStream;
  *   <li>Unless {@code logdrive.library.dir} is set, a copy in a {@link MemoryFile}.
  * </ol>
  *
- * <p>Files are read and written with {@code java.io} streams. On Java 8, an interrupt closes those
- * of {@link Files}, and a failed load is permanent.
- *
- * <p>To load from memory, Java 17 starts a short-lived second JVM, with the module
- * {@code jdk.incubator.foreign}. Each class loader has its own clients.
+ * <p>Each class loader has its own clients.
  */
+@SuppressWarnings("restricted")
 final class NativeLibrary {
   static final String PATH_PROPERTY = "logdrive.library.path";
   static final String DIR_PROPERTY = "logdrive.library.dir";
@@ -152,8 +146,8 @@ final class NativeLibrary {
 
   private static void write(URL source, Path file) throws IOException {
     try (InputStream library = openUncached(source);
-        OutputStream copy = new FileOutputStream(file.toFile())) {
-      transfer(library, copy);
+        OutputStream copy = Files.newOutputStream(file)) {
+      library.transferTo(copy);
     }
   }
 
@@ -181,9 +175,10 @@ final class NativeLibrary {
     }
 
     if (System.getProperty(DIR_PROPERTY) == null) {
-      try (MemoryFile file = MemoryFile.create(directories())) {
-        write(source, file.path);
-        System.load(file.path.toString());
+      try {
+        Path file = MemoryFile.create(FILE);
+        write(source, file);
+        System.load(file.toString());
         return null;
       } catch (IOException | UnsatisfiedLinkError refused) {
         reasons.add("a file in memory: " + refused);
@@ -235,9 +230,7 @@ final class NativeLibrary {
     Path copy = own.resolve(own.getFileName() + ".so");
     try {
       CRC32 checksum = new CRC32();
-      try (OutputStream file = new FileOutputStream(copy.toFile())) {
-        transfer(new CheckedInputStream(library, checksum), file);
-      }
+      Files.copy(new CheckedInputStream(library, checksum), copy);
 
       String property = COPIES_PROPERTY + Files.size(copy) + "." + checksum.getValue();
       List<String> copies = new ArrayList<>(Arrays.asList(System.getProperty(property, "").split(File.pathSeparator)));
@@ -256,13 +249,6 @@ final class NativeLibrary {
       // The mapping keeps the file's bytes.
       Files.deleteIfExists(copy);
       Files.deleteIfExists(own);
-    }
-  }
-
-  static void transfer(InputStream from, OutputStream to) throws IOException {
-    byte[] buffer = new byte[8192];
-    for (int length = from.read(buffer); length >= 0; length = from.read(buffer)) {
-      to.write(buffer, 0, length);
     }
   }
 
@@ -297,15 +283,8 @@ final class NativeLibrary {
   }
 
   private static boolean isMusl() throws IOException {
-    File maps = new File("/proc/self/maps");
-    if (!maps.exists()) {
-      return false;
-    }
-    try (InputStream file = new FileInputStream(maps)) {
-      ByteArrayOutputStream text = new ByteArrayOutputStream();
-      transfer(file, text);
-      return text.toString("ISO-8859-1").contains("ld-musl");
-    }
+    Path maps = Path.of("/proc/self/maps");
+    return Files.exists(maps) && Files.readString(maps, StandardCharsets.ISO_8859_1).contains("ld-musl");
   }
 
   /** An older library on the path would misread what these classes pass. */

@@ -15,7 +15,7 @@ final class UncaughtExceptions implements Thread.UncaughtExceptionHandler {
     clients++;
     if (clients == 1) {
       installed = new UncaughtExceptions();
-      install(installed);
+      Thread.setDefaultUncaughtExceptionHandler(installed);
     }
   }
 
@@ -23,15 +23,7 @@ final class UncaughtExceptions implements Thread.UncaughtExceptionHandler {
   static synchronized void unwatch() {
     clients--;
     if (clients == 0 && Thread.getDefaultUncaughtExceptionHandler() == installed) {
-      install(installed.previous);
-    }
-  }
-
-  private static void install(Thread.UncaughtExceptionHandler handler) {
-    try {
-      Thread.setDefaultUncaughtExceptionHandler(handler);
-    } catch (SecurityException denied) {
-      // An exit with an error still ships the recorders.
+      Thread.setDefaultUncaughtExceptionHandler(installed.previous);
     }
   }
 

@@ -5,6 +5,7 @@ import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import ch.qos.logback.classic.LoggerContext;
+import ch.qos.logback.classic.spi.ILoggingEvent;
 import ch.qos.logback.classic.util.LogbackMDCAdapter;
 import ch.qos.logback.core.encoder.LayoutWrappingEncoder;
 import io.logdrive.logback.LogdriveAppender;
@@ -106,8 +107,13 @@ class ContractTest {
   void eventsThatCannotBeEncodedAreCountedAndReported() throws Exception {
     try (Receiver receiver = new Receiver()) {
       LogdriveAppender appender = appender(receiver.url());
-      // Without a layout, this encoder throws.
-      appender.setEncoder(new LayoutWrappingEncoder<>());
+      appender.setEncoder(
+          new LayoutWrappingEncoder<>() {
+            @Override
+            public byte[] encode(ILoggingEvent event) {
+              throw new IllegalStateException("on purpose");
+            }
+          });
       for (int number = 0; number < 50; number++) {
         context.getLogger("app").info("lost");
       }

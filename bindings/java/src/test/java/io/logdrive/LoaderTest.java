@@ -27,7 +27,6 @@ import java.util.concurrent.CountDownLatch;
 import java.util.stream.Stream;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
-import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 
 /** How the library is found, and what happens where it is not. */
@@ -57,7 +56,7 @@ class LoaderTest {
   @Test
   void anInterruptedThreadLoadsTheLibraryAndStaysInterrupted() throws Exception {
     URL path = Native.class.getProtectionDomain().getCodeSource().getLocation();
-    // Reads through an interruptible channel, as the streams of Files do on Java 8.
+    // Reads through an interruptible channel.
     ClassLoader own =
         new URLClassLoader(new URL[] {path}, ClassLoader.getPlatformClassLoader()) {
           @Override
@@ -220,9 +219,7 @@ class LoaderTest {
   }
 
   @Test
-  @Tag("virtual-threads") // as new a JVM
   void aJvmThatForbidsNativeCodeIsNamed() throws Exception {
-    assumeTrue(Runtime.version().feature() >= 24, "the option is of JDK 24");
     Program.Outcome outcome = say("--enable-native-access=java.base", "--illegal-native-access=deny");
     assertRefused(outcome, "IllegalCallerException");
   }

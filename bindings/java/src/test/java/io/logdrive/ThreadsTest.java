@@ -17,7 +17,6 @@ import java.util.concurrent.ExecutorService;
 import java.util.concurrent.Executors;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicLong;
-import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 
 /** Conservation: what was accepted arrives, exactly once, whatever happens in between. */
@@ -85,19 +84,14 @@ class ThreadsTest {
     }
   }
 
-  /**
-   * Each carrier has a ring; a virtual thread may log from many. By reflection, as these tests are
-   * for Java 17.
-   */
+  /** Each carrier has a ring; a virtual thread may log from many. */
   @Test
-  @Tag("virtual-threads")
   void tenThousandVirtualThreadsLoseNothing() throws Exception {
     int threads = 10_000;
     int each = 10;
     try (Receiver receiver = new Receiver();
         Client client = Logdrive.open(receiver.url())) {
-      ExecutorService executor =
-          (ExecutorService) Executors.class.getMethod("newVirtualThreadPerTaskExecutor").invoke(null);
+      ExecutorService executor = Executors.newVirtualThreadPerTaskExecutor();
       AtomicLong accepted = new AtomicLong();
       for (int number = 0; number < threads; number++) {
         String prefix = "virtual " + number + " record ";

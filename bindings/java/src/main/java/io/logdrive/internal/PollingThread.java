@@ -50,12 +50,8 @@ public final class PollingThread {
 
   private boolean start() {
     thread.setDaemon(true);
-    try {
-      // The thread can outlive the web application whose loader it would inherit.
-      thread.setContextClassLoader(ClassLoader.getSystemClassLoader());
-    } catch (SecurityException denied) {
-      // The inherited loader works too, but is retained for longer.
-    }
+    // The thread can outlive the web application whose loader it would inherit.
+    thread.setContextClassLoader(ClassLoader.getSystemClassLoader());
 
     try {
       thread.start();

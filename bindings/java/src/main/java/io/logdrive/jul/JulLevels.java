@@ -31,12 +31,7 @@ final class JulLevels extends FrameworkLevels {
     if (JulLevels.class.getClassLoader() != ClassLoader.getSystemClassLoader() || HAS_LISTENER.getAndSet(true)) {
       return;
     }
-    Runnable listener = () -> Logger.getLogger(ROOT).getHandlers();
-    try {
-      LogManager.class.getMethod("addConfigurationListener", Runnable.class).invoke(manager, listener);
-    } catch (ReflectiveOperationException beforeJava9) {
-      // The levels follow again after the next record.
-    }
+    manager.addConfigurationListener(() -> Logger.getLogger(ROOT).getHandlers());
   }
 
   @Override

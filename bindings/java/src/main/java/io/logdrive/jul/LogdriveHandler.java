@@ -229,7 +229,7 @@ public final class LogdriveHandler extends Handler {
       return;
     }
 
-    long time = AppenderCore.nanos(RecordTime.of(record));
+    long time = AppenderCore.nanos(record.getInstant());
     try (EventBuffer buffer = open.buffer(time)) {
       JbossRecord jboss = JbossRecord.readerOf(record);
       if (jboss != null && !isAutoFlushed) {
@@ -333,12 +333,12 @@ public final class LogdriveHandler extends Handler {
   private Attributes describe(LogRecord record, JbossRecord jboss, long time, AppenderCore core, Attributes attributes)
       throws ReflectiveOperationException {
     attributes.put("logger", record.getLoggerName());
-    attributes.put("thread.id", record.getThreadID());
+    attributes.put("thread.id", record.getLongThreadID());
 
     boolean sendsThread = threadName || core.client().showsThread();
     if (sendsThread && jboss != null) {
       attributes.put("thread", jboss.threadName(record));
-    } else if (sendsThread && record.getThreadID() == Thread.currentThread().getId()) {
+    } else if (sendsThread && record.getLongThreadID() == Thread.currentThread().threadId()) {
       // The record has only the ID, and a queue may have passed it to another thread.
       attributes.put("thread", Thread.currentThread().getName());
     }

@@ -21,6 +21,6 @@ final class RecordContext implements TraceIds.Source<LogRecord> {
 
   @Override
   public boolean isOfCurrentThread(LogRecord record) {
-    return record.getThreadID() == Thread.currentThread().getId();
+    return record.getLongThreadID() == Thread.currentThread().threadId();
   }
 }

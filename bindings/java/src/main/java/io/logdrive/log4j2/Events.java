@@ -48,7 +48,7 @@ final class Events implements EventReader<LogEvent> {
 
   @Override
   public boolean isOfCurrentThread(LogEvent event) {
-    return event.getThreadId() == Thread.currentThread().getId();
+    return event.getThreadId() == Thread.currentThread().threadId();
   }
 
   /** A deserialized event has only the proxy. */

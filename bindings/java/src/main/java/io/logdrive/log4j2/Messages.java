@@ -99,7 +99,7 @@ final class Messages {
   static Object[] unformatted(LogEvent event) {
     Message message = event.getMessage();
     boolean isUnformatted = message != null && message.getClass() == ParameterizedMessage.class;
-    return isUnformatted && event.getThreadId() == Thread.currentThread().getId() ? message.getParameters() : null;
+    return isUnformatted && event.getThreadId() == Thread.currentThread().threadId() ? message.getParameters() : null;
   }
 
   /** Returns whether a message is certain to be neither a map nor a logged object, which have fields. */

@@ -30,7 +30,7 @@ final class Events implements EventReader<ILoggingEvent> {
   public String threadName(ILoggingEvent event) {
     String name = event.getThreadName();
     Thread current = Thread.currentThread();
-    return name != null && name.isEmpty() && current.getName().isEmpty() ? AppenderCore.threadName(name, current.getId()) : name;
+    return name != null && name.isEmpty() && current.getName().isEmpty() ? AppenderCore.threadName(name, current.threadId()) : name;
   }
 
   @Override
@@ -66,7 +66,7 @@ final class Events implements EventReader<ILoggingEvent> {
   @Override
   public boolean isOfCurrentThread(ILoggingEvent event) {
     Thread current = Thread.currentThread();
-    return AppenderCore.threadName(current.getName(), current.getId()).equals(threadName(event));
+    return AppenderCore.threadName(current.getName(), current.threadId()).equals(threadName(event));
   }
 
   @Override

@@ -14,6 +14,7 @@ import com.sun.net.httpserver.HttpServer;
 import io.logdrive.Client;
 import io.logdrive.Code;
 import io.logdrive.jul.LogdriveHandler;
+import io.logdrive.support.Logstash;
 import io.logdrive.support.Receiver;
 import java.io.ByteArrayInputStream;
 import java.io.IOException;
@@ -235,8 +236,7 @@ public class MaskedOutputsTest {
     String all = "<pattern>%msg %X{request_id}%n%ex</pattern>";
     String replace = "{'\\d{16}','" + MASK + "'}";
     String log4jReplace = "{\\d{16}}{" + MASK + "}";
-    String decorator =
-        "<jsonGeneratorDecorator class='net.logstash.logback.mask.MaskingJsonGeneratorDecorator'><value>\\d{16}</value></jsonGeneratorDecorator>";
+    String decorator = Logstash.maskingDecorator("<value>\\d{16}</value>");
     Formatter formatter =
         new SimpleFormatter() {
           @Override

@@ -21,7 +21,7 @@ class EntryPointTest {
     "shop.jar --plugin a.jar, shop.jar",
     "/opt/my shop/shop.jar, /opt/my shop/shop.jar",
     "./shop.war run, ./shop.war",
-    "jdk.compiler/com.sun.tools.javac.launcher.Main Shop.java 7, Shop.java",
+    "jdk.compiler/com.sun.tools.javac.launcher.SourceLauncher Shop.java 7, Shop.java",
     "'', ''"
   })
   void theArgumentsAreNoPartOfIt(String command, String expected) {

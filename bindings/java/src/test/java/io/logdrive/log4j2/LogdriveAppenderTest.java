@@ -41,7 +41,6 @@ import org.apache.logging.log4j.util.SortedArrayStringMap;
 import org.apache.logging.log4j.util.StringMap;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
-import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
@@ -200,13 +199,11 @@ class LogdriveAppenderTest {
   }
 
   @Test
-  @Tag("virtual-threads")
   void aVirtualThreadIsIdentified() throws Exception {
     LogdriveAppender appender = configure("memory://", "", "");
-    Runnable work = () -> logger.info("hello");
-    Thread thread = (Thread) Thread.class.getMethod("startVirtualThread", Runnable.class).invoke(null, work);
+    Thread thread = Thread.startVirtualThread(() -> logger.info("hello"));
     thread.join();
-    assertEquals("virtual-" + thread.getId(), appender.client().takeRecords().get(0).attributes().get("thread"));
+    assertEquals("virtual-" + thread.threadId(), appender.client().takeRecords().get(0).attributes().get("thread"));
   }
 
   @ParameterizedTest

@@ -27,6 +27,7 @@ import io.logdrive.internal.DeclaredRedaction;
 import io.logdrive.logback.LogbackLoggers;
 import io.logdrive.logback.LogbackMasks;
 import io.logdrive.logback.LogdriveAppender;
+import io.logdrive.support.Logstash;
 import java.io.ByteArrayInputStream;
 import java.time.Duration;
 import java.util.Arrays;
@@ -267,8 +268,7 @@ class LogbackMasksTest extends MasksContract {
   void theSameMaskInAPatternAndInLogstashsDecoratorIsNoConflict() throws Exception {
     // This also matches the card number of logdrive's sample.
     String regex = "(DE|4111)[0-9]+";
-    String decorator =
-        "<jsonGeneratorDecorator class='net.logstash.logback.mask.MaskingJsonGeneratorDecorator'><value>%s</value></jsonGeneratorDecorator>";
+    String decorator = Logstash.maskingDecorator("<value>%s</value>");
     String json = encoding("json", LOGSTASH.formatted(decorator.formatted(regex.replace("(", "(?:"))));
     configure(appender("text", replace("%X{user} %m%n%ex", regex)) + json, "text", "json");
 
@@ -278,12 +278,7 @@ class LogbackMasksTest extends MasksContract {
 
   @Test
   void logstashsDecoratorMasksValuesAndPaths() throws Exception {
-    String decorator =
-        """
-        <jsonGeneratorDecorator class="net.logstash.logback.mask.MaskingJsonGeneratorDecorator">
-          <path>pin</path><path>card</path><value>DE\\d+</value>
-        </jsonGeneratorDecorator>
-        """;
+    String decorator = Logstash.maskingDecorator("<path>pin</path><path>card</path><value>DE\\d+</value>");
     configure(encoding("own", LOGSTASH.formatted(decorator)), "own");
 
     context.getLogger("shop").atInfo().addKeyValue("items", 3).log("sold", keyValue("card", "4111"), keyValue("shelf", List.of("a", "b")));
@@ -303,7 +298,7 @@ class LogbackMasksTest extends MasksContract {
 
   @Test
   void aMaskedMessageIsFoundBesideAMemberThatChangesWithEachLine() throws Exception {
-    String decorator = "<jsonGeneratorDecorator class='net.logstash.logback.mask.MaskingJsonGeneratorDecorator'><value>DE\\d+</value></jsonGeneratorDecorator>";
+    String decorator = Logstash.maskingDecorator("<value>DE\\d+</value>");
     String sequence = "<provider class='net.logstash.logback.composite.loggingevent.SequenceJsonProvider'/>";
     configure(encoding("own", LOGSTASH.formatted(decorator + sequence)), "own");
 

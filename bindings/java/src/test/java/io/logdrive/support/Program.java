@@ -32,7 +32,7 @@ public final class Program {
     command.add(Path.of(System.getProperty("java.home"), "bin", "java").toString());
     command.add("-Xmx128m");
     boolean isSaid = options.stream().anyMatch(option -> option.startsWith("--enable-native-access"));
-    if (Runtime.version().feature() >= 24 && !isSaid) {
+    if (!isSaid) {
       command.add("--enable-native-access=ALL-UNNAMED");
     }
     command.addAll(options);
