@@ -19,7 +19,7 @@ const TYPED_PATTERNS: &str = include_str!("../peers/solr/typed-patterns.json");
 
 /// Starts a node that has the collection `shop`, with its data in `dir`.
 fn start(address: SocketAddr, dir: &Path) -> Node {
-    let mut command = java("java".as_ref());
+    let mut command = java();
     command.args(["-Xmx384m", "-cp"]).arg(peer_dir("solr").join("solr/libs/*"));
     command.arg(scripts_dir().join("solr/SolrNode.java")).arg(dir).arg(address.port().to_string());
 

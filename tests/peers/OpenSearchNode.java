@@ -1,13 +1,18 @@
 import java.util.List;
+import org.opensearch.Version;
 import org.opensearch.common.settings.Settings;
 import org.opensearch.env.Environment;
 import org.opensearch.node.Node;
-import org.opensearch.transport.Netty4Plugin;
+import org.opensearch.plugins.PluginInfo;
+import org.opensearch.transport.Netty4ModulePlugin;
 
 /** One node of OpenSearch: OpenSearchNode HOST PORT DIRECTORY. */
 public class OpenSearchNode extends Node {
+    private static final PluginInfo NETTY = new PluginInfo(
+            "netty4", "none", "1", Version.CURRENT, "25", Netty4ModulePlugin.class.getName(), List.of(), false);
+
     private OpenSearchNode(Settings settings) {
-        super(new Environment(settings, null), List.of(Netty4Plugin.class), false);
+        super(new Environment(settings, null), List.of(NETTY), false);
     }
 
     public static void main(String[] arguments) throws Exception {

@@ -20,7 +20,6 @@ declare -A system_packages=(
     [file-systems]='e2fsprogs xfsprogs btrfs-progs fuse2fs fuse3 bindfs'
     [haproxy]=haproxy
     [image]='skopeo umoci ca-certificates'
-    [java]='openjdk-17-jdk-headless maven'
     [network]='iproute2 nftables procps curl jq openssl'
     [podman]='podman crun tini python3-yaml gunicorn nodejs'
     [qemu]='qemu-system-x86 qemu-utils mmdebstrap e2fsprogs iproute2 openssl tini python3-yaml'
@@ -151,24 +150,20 @@ flume() {
 elasticsearch_module() {
     mkdir -p "$dir/modules/$1"
     printf '%s\n' "name=$1" "classname=$2" description=none version=1 "elasticsearch.version=$3" \
-        java.version=17 >"$dir/modules/$1/plugin-descriptor.properties"
+        java.version=25 >"$dir/modules/$1/plugin-descriptor.properties"
 }
 
-# Compiles the launcher and the stand-ins for missing modules with the newest JDK, because version 9
-# needs 21: VERSION.
+# Compiles the launcher and the stand-ins for missing modules: VERSION.
 elasticsearch_launcher() {
-    local jdk services=$dir/classes/META-INF/services
-    jdk=$(grep -H '^JAVA_VERSION=' /usr/lib/jvm/*/release | sort -t '"' -k 2 -V | tail -1)
-    ln -sfn "${jdk%/release:*}" "$dir/jdk"
-
+    local services=$dir/classes/META-INF/services
     mkdir -p "$services"
-    local compile=("$dir/jdk/bin/javac" -J-XX:TieredStopAtLevel=1 -proc:none -cp "$dir/libs/*")
+    local compile=(javac -J-XX:TieredStopAtLevel=1 -proc:none -cp "$dir/libs/*")
     "${compile[@]}" -d "$dir" "$here/elasticsearch/ElasticsearchNode.java"
     "${compile[@]}" -d "$dir/classes" "$here/elasticsearch/StandIns.java"
     echo 'StandIns$Features' >"$services/org.elasticsearch.features.FeatureSpecification"
 
     elasticsearch_module stand-ins StandIns "$1"
-    "$dir/jdk/bin/jar" cf "$dir/modules/stand-ins/stand-ins.jar" -C "$dir/classes" .
+    jar cf "$dir/modules/stand-ins/stand-ins.jar" -C "$dir/classes" .
 }
 
 # Elastic's distribution for integration tests has the server, HTTP and security: VERSION.
@@ -248,10 +243,10 @@ cpp-loggers)
     ;;
 cpp-senders) conda_install spdlog=1.17.0 librdkafka=2.14.1 libopentelemetry-cpp=1.27.0 ;;
 java-senders)
-    maven_copy ch.qos.logback:logback-classic:1.5.18 net.logstash.logback:logstash-logback-encoder:8.1 \
-        org.apache.logging.log4j:log4j-{core,layout-template-json}:2.25.4 com.lmax:disruptor:4.0.0 \
-        org.apache.kafka:kafka-clients:4.1.0 com.github.danielwegener:logback-kafka-appender:0.2.0-RC2 \
-        io.opentelemetry:opentelemetry-{sdk-extension-autoconfigure,exporter-otlp}:1.68.0 \
+    maven_copy ch.qos.logback:logback-classic:1.6.10 net.logstash.logback:logstash-logback-encoder:9.0 \
+        org.apache.logging.log4j:log4j-{core,layout-template-json}:2.26.1 com.lmax:disruptor:4.0.0 \
+        org.apache.kafka:kafka-clients:4.4.0 com.github.danielwegener:logback-kafka-appender:0.2.0-RC2 \
+        io.opentelemetry:opentelemetry-{sdk-extension-autoconfigure,exporter-otlp}:1.69.1 \
         io.opentelemetry.instrumentation:opentelemetry-logback-appender-1.0:2.34.0-alpha
     ;;
 # The compilers that bindings/c/README.md names.
@@ -301,9 +296,9 @@ actionlint) conda_install actionlint=1.7.12 shellcheck=0.11.0 ;;
 mdbook) conda_install mdbook=0.5.2 ;;
 nextest) conda_install cargo-nextest=0.9.132 ;;
 tinyproxy) apt_unpack tinyproxy-bin ;;
-kafka-3.9) kafka 3.9.1 ;;
-kafka-4) kafka 4.1.0 ;;
-rolling) maven_copy ch.qos.logback:logback-classic:1.5.18 org.apache.logging.log4j:log4j-core:2.25.4 ;;
+kafka-3.9) kafka 3.9.2 ;;
+kafka-4) kafka 4.4.0 ;;
+rolling) maven_copy ch.qos.logback:logback-classic:1.6.10 org.apache.logging.log4j:log4j-core:2.26.1 ;;
 flume) flume org.apache.flume.flume-ng-channels:flume-file-channel ;;
 flume-http) flume org.apache.flume.flume-ng-sinks:flume-http-sink ;;
 flume-tail) flume org.apache.flume.flume-ng-{sources:flume-taildir-source,sinks:flume-ng-kafka-sink} ;;
@@ -312,8 +307,8 @@ flume-kafka)
         org.slf4j:slf4j-simple:1.7.36
     ;;
 opensearch)
-    maven_copy org.opensearch:opensearch:2.19.6 org.opensearch.plugin:transport-netty4-client:2.19.6 \
-        org.apache.logging.log4j:log4j-core:2.25.4
+    maven_copy org.opensearch:opensearch:3.10.1 org.opensearch.plugin:transport-netty4-client:3.10.1 \
+        org.apache.logging.log4j:log4j-core:2.26.1
     ;;
 flume-scribe)
     pip_install facebook-scribe-py3==0.1.1
@@ -322,19 +317,19 @@ flume-scribe)
         org.slf4j:slf4j-simple:1.7.36
     ;;
 storm)
-    maven_copy org.apache.storm:storm-{server,kafka-client}:2.8.3 org.apache.kafka:kafka-clients:3.9.1 \
-        org.slf4j:slf4j-api:2.0.17
+    maven_copy org.apache.storm:storm-{server,kafka-client}:2.8.3 org.apache.kafka:kafka-clients:3.9.2 \
+        org.slf4j:slf4j-api:2.0.20
     ;;
 elasticsearch-8) elasticsearch_distribution 8.19.21 ;;
-elasticsearch-9) elasticsearch_jars 9.5.3 ;;
+elasticsearch-9) elasticsearch_jars 9.5.6 ;;
 solr) maven_copy org.apache.solr:solr-test-framework:9.10.1 ;;
 spark)
-    pip_install pyspark==3.5.7
-    maven_copy org.apache.spark:spark-sql-kafka-0-10_2.12:3.5.7
+    pip_install pyspark==4.3.0
+    maven_copy org.apache.spark:spark-sql-kafka-0-10_2.13:4.3.0
     ;;
 hdfs)
     # The mini cluster uses JUnit, Mockito and Log4j 1 without declaring them.
-    maven_copy org.apache.hadoop:hadoop-client-{minicluster,api,runtime}:3.3.6 junit:junit:4.13.2 \
+    maven_copy org.apache.hadoop:hadoop-client-{minicluster,api,runtime}:3.5.0 junit:junit:4.13.2 \
         org.mockito:mockito-core:2.28.2 ch.qos.reload4j:reload4j:1.2.22
     ;;
 journal)

@@ -444,7 +444,7 @@ def test_the_recipe_for_spark(tmp_path: Path, programs: Programs, receiver: Rece
 
     command = ["bin/spark-submit", "--master", "local-cluster[2,1,1024]", "--conf", "spark.ui.enabled=false"]
     command += ["--conf", f"spark.executor.extraClassPath={jar()}", "--driver-class-path", jar(), programs.write(source)]
-    run(tmp_path, *command, SPARK_HOME=str(tmp_path), SPARK_CONF_DIR=str(tmp_path), SPARK_SCALA_VERSION="2.12", **with_spark())
+    run(tmp_path, *command, SPARK_HOME=str(tmp_path), SPARK_CONF_DIR=str(tmp_path), SPARK_SCALA_VERSION="2.13", **with_spark())
     receiver.drained()
 
     def executors_of(message: str) -> str:

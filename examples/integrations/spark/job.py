@@ -5,7 +5,7 @@ docs/file-formats.md lists the columns.
 
 It reads `logdrive receive --consumers` as it reads Kafka:
 
-    spark-submit --packages org.apache.spark:spark-sql-kafka-0-10_2.12:3.5.7 \\
+    spark-submit --packages org.apache.spark:spark-sql-kafka-0-10_2.13:4.3.0 \\
         examples/integrations/spark/job.py --servers localhost:9092 --topic app-logs --to logs
 
 Each receiver holds only its share of a topic, so list all of them in `--servers`. A checkpoint is

@@ -27,7 +27,7 @@ impl Node {
         let libraries = peer_dir("opensearch").join("opensearch/libs/*");
         let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/peers/OpenSearchNode.java");
         let (ip, port) = (address.ip().to_string(), address.port().to_string());
-        let mut command = java("java".as_ref());
+        let mut command = java();
         command.args(["-Xmx256m", "-cp"]).arg(libraries).arg(source).args([ip, port]).arg(dir);
         Self::launch(command, address, dir, |node| node.ask("GET /", "")["version"].is_object())
     }
@@ -69,8 +69,8 @@ impl Node {
 }
 
 /// Returns a command for a JVM that starts with little CPU time.
-pub fn java(program: &Path) -> Command {
-    let mut command = Command::new(program);
+pub fn java() -> Command {
+    let mut command = Command::new("java");
     command.args(["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"]);
     command
 }

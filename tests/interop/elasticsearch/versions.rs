@@ -29,7 +29,7 @@ impl Version {
         let peer = peer_dir(name).join(name);
         fs::create_dir_all(dir.join("config")).unwrap();
 
-        let mut command = java(&peer.join("jdk/bin/java"));
+        let mut command = java();
         command.args(["-Xmx512m", "--enable-native-access=ALL-UNNAMED", "-cp"]);
         command.arg(format!("{0}:{0}/libs/*", peer.display()));
         command.arg("ElasticsearchNode").arg(peer.join("modules"));

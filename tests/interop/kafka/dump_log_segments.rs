@@ -38,7 +38,8 @@ fn check(segment: &Path, codec: &str) {
     let dumped = Command::new("java")
         .args(["-Xmx200m", "-cp"])
         .arg(peer_dir("kafka-4").join("kafka-4/libs/*"))
-        .args(["kafka.tools.DumpLogSegments", "--print-data-log", "--deep-iteration", "--files"])
+        .arg("org.apache.kafka.tools.DumpLogSegments")
+        .args(["--print-data-log", "--deep-iteration", "--files"])
         .arg(segment)
         .output()
         .unwrap();
