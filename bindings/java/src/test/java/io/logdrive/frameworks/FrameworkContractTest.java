@@ -44,7 +44,8 @@ class FrameworkContractTest {
   /** A configuration's lines that start with {@code +} add logdrive. */
   enum Framework {
     LOGBACK(LogbackScenario.class, "logback.xml", "-Dlogback.configurationFile=logback.xml"),
-    LOG4J(Log4jScenario.class, "log4j2.xml", "-Dlog4j.configurationFile=log4j2.xml"),
+    // The second property is that of Log4j 3.
+    LOG4J(Log4jScenario.class, "log4j2.xml", "-Dlog4j.configurationFile=log4j2.xml", "-Dlog4j.configuration.location=log4j2.xml"),
     JULI(JulScenario.class, "juli.properties", "-Djava.util.logging.manager=org.apache.juli.ClassLoaderLogManager",
         "-Djava.util.logging.config.file=juli.properties"),
     JBOSS(JbossScenario.class, "logging.properties", "-Djava.util.logging.manager=org.jboss.logmanager.LogManager",

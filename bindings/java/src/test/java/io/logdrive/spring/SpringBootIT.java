@@ -66,6 +66,7 @@ class SpringBootIT {
   /** Arguments that start with -D go to the JVM. */
   private void start(String main, String... arguments) throws IOException {
     List<String> command = new ArrayList<>(List.of(Path.of(System.getProperty("java.home"), "bin", "java").toString()));
+    command.add("--enable-native-access=ALL-UNNAMED");
     command.addAll(List.of("-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Dloader.main=" + main));
     command.addAll(Stream.of(arguments).filter(it -> it.startsWith("-D")).toList());
     command.addAll(List.of("-jar", JAR));
