@@ -1,4 +1,5 @@
-/* Every macro, with a format that is right; with -DWRONG_FORMAT=MACRO it must not compile. */
+/* Every macro, with a format that is right. With -DWRONG_FORMAT=MACRO or -DWRONG_FORMAT_WITH=MACRO,
+ * it must not compile. */
 #include "logdrive_macros.h"
 
 void header(logdrive_logger *logger, unsigned only_logged);
@@ -48,5 +49,8 @@ void header(logdrive_logger *logger, unsigned only_logged) {
 #endif
 #ifdef WRONG_FORMAT
   WRONG_FORMAT(logger, "%d", "text");
+#endif
+#ifdef WRONG_FORMAT_WITH
+  WRONG_FORMAT_WITH(logger, (logdrive_signed("a", 1)), "%d", "text");
 #endif
 }
