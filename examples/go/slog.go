@@ -1,4 +1,4 @@
-// Sends the lines of slog's JSON handler through the C ABI. Needs Go 1.21 and the installed C library:
+// Sends the lines of slog's JSON handler through the C ABI. Needs Go 1.27 and the installed C library:
 //
 //	go run slog.go 'receivers://127.0.0.1:9092/app-logs?name=shop'
 package main

@@ -1,5 +1,5 @@
 module lumberjack
 
-go 1.21
+go 1.27
 
 require gopkg.in/natefinch/lumberjack.v2 v2.2.1
