@@ -1,6 +1,6 @@
 # For FetchContent and add_subdirectory: builds the C library with cargo, and defines the same
 # targets as the installed package, logdrive::logdrive (shared) and logdrive::static.
-cmake_minimum_required(VERSION 3.18)
+cmake_minimum_required(VERSION 4.4)
 project(logdrive C)
 
 find_program(LOGDRIVE_CARGO cargo HINTS "$ENV{HOME}/.cargo/bin" REQUIRED)

@@ -3,7 +3,7 @@
 . "$(dirname "$0")/person"
 
 cat >CMakeLists.txt <<'CMAKE'
-cmake_minimum_required(VERSION 3.16)
+cmake_minimum_required(VERSION 4.4)
 project(shop CXX)
 find_package(logdrive 0.2 REQUIRED)
 add_executable(shop shop.cpp)

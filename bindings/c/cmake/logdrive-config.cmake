@@ -3,6 +3,10 @@
 #
 # Paths are relative to this file, so the installation may be moved. find_path and file(GLOB) would
 # apply the sysroot, cache their result or read the prefix as a pattern.
+
+# Unlike cmake_minimum_required, this changes nothing in the project that finds the package.
+cmake_policy(VERSION 4.4)
+
 if(TARGET logdrive::logdrive)
   return()
 endif()

@@ -8,7 +8,7 @@ sed -nf "$sources/../c-guide-program.sed" logdrive/share/doc/logdrive/bindings/c
     sed "s|\"receivers://[^\"]*|\"$(url shop | sed 's/&/\\&/g')|" >readme.c
 grep -qF "$address" readme.c
 cat >CMakeLists.txt <<'CMAKE'
-cmake_minimum_required(VERSION 3.16)
+cmake_minimum_required(VERSION 4.4)
 project(service C)
 find_package(logdrive 0.2 REQUIRED)
 foreach(program readme service)

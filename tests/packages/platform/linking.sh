@@ -8,7 +8,7 @@ processor=${platform%%-*} other=aarch64
 
 mkdir project sysroot
 cat >project/CMakeLists.txt <<'CMAKE'
-cmake_minimum_required(VERSION 3.19)
+cmake_minimum_required(VERSION 4.4)
 project(finding C)
 find_package(logdrive ${wanted} REQUIRED)
 get_target_property(headers logdrive::logdrive INTERFACE_INCLUDE_DIRECTORIES)
