@@ -19,7 +19,7 @@ jobs:
       - name: Install the build and test tools
         run: |
           apt-get update
-          apt-get install --yes --no-install-recommends build-essential bzip2 ca-certificates cmake \
+          apt-get install --yes --no-install-recommends build-essential bzip2 ca-certificates \
             curl git man-db maven pkg-config \
             qemu-user unzip
           git config --global --add safe.directory "$GITHUB_WORKSPACE"
@@ -43,6 +43,7 @@ jobs:
           micromamba create --yes --quiet --prefix /opt/python --override-channels --channel conda-forge \
             "python=$(cat .python-version)" pip
           echo /opt/python/bin >>"$GITHUB_PATH"
+      - run: .github/install-c-tools
       - run: make release
       - name: Check that the tag names this version
         run: test -f "target/packages/logdrive-${GITHUB_REF_NAME#v}.jar"

@@ -41,6 +41,7 @@ jobs:
           micromamba create --yes --quiet --prefix /opt/python --override-channels --channel conda-forge \
             "python=$(cat .python-version)" pip
           echo /opt/python/bin >>"$GITHUB_PATH"
+      - run: .github/install-c-tools
       - run: .ci/run
 
   linux-arm:
@@ -52,6 +53,11 @@ jobs:
       - uses: actions/setup-python@v6
         with:
           python-version-file: .python-version
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          micromamba-binary-path: ${{ runner.temp }}/bin/micromamba
+          init-shell: none
+      - run: .github/install-c-tools
       - run: make --keep-going test lint
 
   macos:
