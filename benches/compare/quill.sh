@@ -12,9 +12,9 @@ built=${CARGO_TARGET_DIR:-target}/$profile
 
 [ -d "$out/peer" ] || micromamba create -y -p "$out/peer" --override-channels -c conda-forge quill=7.3.0
 bindings/c/install.sh "$out"
-g++ -std=c++17 -O3 -DNDEBUG -pthread -isystem "$out/peer/include" benches/compare/quill.cpp -o "$out/quill"
+g++ -std=c++23 -O3 -DNDEBUG -pthread -isystem "$out/peer/include" benches/compare/quill.cpp -o "$out/quill"
 gcc -O3 -I "$out/include" -c bindings/c/benches/calls.c -o "$out/calls.o"
-g++ -std=c++17 -O3 -pthread -I "$out/include" benches/compare/native.cpp bindings/c/benches/calls.cpp \
+g++ -std=c++23 -O3 -pthread -I "$out/include" benches/compare/native.cpp bindings/c/benches/calls.cpp \
     "$out/calls.o" -L "$out/lib" -llogdrive -Wl,-rpath,"$out/lib" -o "$out/native"
 # This also builds the command.
 cargo bench --profile "$profile" --features cli --bench call -- \

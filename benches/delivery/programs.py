@@ -59,7 +59,7 @@ class Programs:
 
     def build(self, frameworks: set[str]) -> None:
         if "spdlog" in frameworks:
-            command = ["c++", "-std=c++17", "-O2", "-Wall", f"{SOURCES}/service.cpp"]
+            command = ["c++", "-std=c++23", "-O2", "-Wall", f"{SOURCES}/service.cpp"]
             command += ["-DNDEBUG", "-DSPDLOG_COMPILED_LIB", "-DSPDLOG_FMT_EXTERNAL"]
             for root in (self.prefix.resolve(), PEERS.resolve() / "cpp-senders"):
                 command += [f"-isystem{root}/include", f"-L{root}/lib", f"-Wl,-rpath,{root}/lib"]

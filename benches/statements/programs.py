@@ -74,7 +74,7 @@ def cached(name: str, command: list[str], inputs: Iterable[Path], work: Path) ->
 
 
 def compiled(source: str, library: Library, defines: tuple[str, ...], work: Path) -> Path:
-    compiler = ["gcc"] if source.endswith(".c") else ["g++", "-std=c++17"]
+    compiler = ["gcc"] if source.endswith(".c") else ["g++", "-std=c++23"]
     macros = [f"-D{name}" for name in defines]
     command = [*compiler, *FLAGS, *library.compile_flags, *macros, "-c", source]
     inputs = [HERE / source, HERE / "sites.h", HERE / "library.hpp", *library.headers]

@@ -1,6 +1,6 @@
 // Logs two records.
 //
-//   c++ -std=c++17 minimal.cpp -o minimal $(pkg-config --cflags --libs logdrive)
+//   c++ -std=c++23 minimal.cpp -o minimal $(pkg-config --cflags --libs logdrive)
 //   ./minimal 'stdout://?name=shop'
 #include <iostream>
 #include <logdrive.hpp>

@@ -12,10 +12,9 @@ declare -A system_packages=(
     [aarch64]='g++-aarch64-linux-gnu qemu-user'
     [browser]=chromium
     # HTTP servers for the examples, {fmt}, and the oldest supported spdlog and glog.
-    [c]='g++ libmicrohttpd-dev libcpp-httplib-dev libfmt-dev pkg-config cmake valgrind libspdlog-dev
+    [c]='libmicrohttpd-dev libcpp-httplib-dev libfmt-dev pkg-config valgrind libspdlog-dev
         libgoogle-glog-dev strace'
-    # Clang 19 is the first compiler of Debian 12 with <format>.
-    [clang]='clang clang-19 libc++-19-dev libc++abi-19-dev'
+    [clang]='clang-22 libc++-22-dev libc++abi-22-dev'
     [faketime]=libfaketime
     [file-systems]='e2fsprogs xfsprogs btrfs-progs fuse2fs fuse3 bindfs'
     [haproxy]=haproxy
@@ -221,7 +220,7 @@ oauth)
     require npm
     mkdir -p "$dir"
     [ -d "$dir/node_modules/oidc-provider" ] ||
-        download npm install --no-audit --no-fund --ignore-scripts --prefix "$dir" oidc-provider@8.8.1
+        download npm install --no-audit --no-fund --ignore-scripts --prefix "$dir" oidc-provider@9.17.0
     ;;
 kfake | lumberjack)
     require go
@@ -249,11 +248,7 @@ java-senders)
         io.opentelemetry:opentelemetry-{sdk-extension-autoconfigure,exporter-otlp}:1.69.1 \
         io.opentelemetry.instrumentation:opentelemetry-logback-appender-1.0:2.34.0-alpha
     ;;
-# The compilers that bindings/c/README.md names.
-gcc-oldest) conda_install gxx_impl_linux-64=8.5.0 ;;
-old-glibc) conda_install gcc_impl_linux-64=8.5.0 sysroot_linux-64=2.28 ;;
-gcc-newest) conda_install gxx_impl_linux-64=16.2.0 ;;
-clang-oldest) conda_install clangxx=14.0.6 gxx_impl_linux-64=8.5.0 ;;
+old-glibc) conda_install gcc_impl_linux-64=16.2.0 sysroot_linux-64=2.28 ;;
 clang-newest) conda_install clangxx=23.1.3 ;;
 victorialogs)
     # Neither Debian nor conda-forge has a package.

@@ -60,7 +60,7 @@ class Darwin(unittest.TestCase):
     def test_a_named_format_gives_the_same_line_without_elf(self):
         expected = ["state open after 3 tries|", "cart has 2 items|", "body {} refused|status=400"]
         for flags in [], ["-U__ELF__"]:
-            output = self.output(["g++", "named_format.cpp", "-std=c++17", *flags], "stdout://?layout={message}|{fields}")
+            output = self.output(["g++", "named_format.cpp", "-std=c++23", *flags], "stdout://?layout={message}|{fields}")
             self.assertEqual(output.splitlines(), expected, flags)
 
 

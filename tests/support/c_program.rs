@@ -25,7 +25,7 @@ pub fn compile(source: &str, dir: &Path) -> PathBuf {
     // Another test may have created the link.
     let _exists = std::os::unix::fs::symlink(&library, dir.join(SONAME));
     let mut gcc = Command::new("gcc");
-    gcc.args(["-std=c11", "-D_GNU_SOURCE=1", "-O1", "-I"]).arg(root().join("include"));
+    gcc.args(["-std=c23", "-D_GNU_SOURCE=1", "-O1", "-I"]).arg(root().join("include"));
     gcc.arg("-I").arg(root().join("bindings/c/tests/c"));
     gcc.arg(root().join(source)).arg("-o").arg(&program);
     gcc.arg(&library).arg(format!("-Wl,-rpath,{}", dir.display())).args(["-pthread", "-ldl"]);

@@ -57,8 +57,8 @@ def build_native_host() -> None:
         (WORK / name).unlink(missing_ok=True)
         (WORK / name).symlink_to(LIBRARY)
     for target, source, *command in [
-        ("host.o", "host.cpp", "g++", "-std=c++17", "-fPIC", "-c"),
-        ("host_signals.o", "host_signals.cpp", "g++", "-std=c++17", "-fPIC", "-c"),
+        ("host.o", "host.cpp", "g++", "-std=c++23", "-fPIC", "-c"),
+        ("host_signals.o", "host_signals.cpp", "g++", "-std=c++23", "-fPIC", "-c"),
         ("liblibrary.so", "library.c", "gcc", "-shared", "-fPIC"),
         ("loader", "loader.c", "gcc"),
     ]:
@@ -77,7 +77,7 @@ def build_native(framework: str) -> None:
     loggers = peer("cpp-loggers")
     adapter = WORK / f"{framework}.o"
     source = PROGRAMS / ("c.c" if framework == "c" else f"{framework}.cpp")
-    compiler = ["gcc"] if framework == "c" else ["g++", "-std=c++17"]
+    compiler = ["gcc"] if framework == "c" else ["g++", "-std=c++23"]
     flags = ["-DSPDLOG_COMPILED_LIB", "-DSPDLOG_FMT_EXTERNAL", "-DGLOG_USE_GLOG_EXPORT", "-fPIC"]
     flags += [f"-I{INCLUDE}", f"-isystem{loggers}/include"]
     inputs = [source, *sorted(PROGRAMS.glob("*.h*")), *sorted(INCLUDE.rglob("*.h*"))]

@@ -1,5 +1,4 @@
-//! Builds programs with the oldest and newest compilers that the guide names, and with the newest
-//! also as C++20 header units and named modules.
+//! Builds programs with GCC and the newest Clang, also as C++20 header units and named modules.
 #![allow(clippy::unwrap_used, reason = "helpers of tests are tests")]
 
 mod support;
@@ -8,23 +7,25 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// The name of a compiler in `tests/peers/setup.sh`.
-#[derive(Clone, Copy)]
-struct Compiler(&'static str);
+#[derive(Clone, Copy, PartialEq)]
+enum Compiler {
+    Gcc,
+    /// The peer `clang-newest`. The other tests use Debian's Clang.
+    Clang,
+}
 
-const OLDEST_GCC: Compiler = Compiler("gcc-oldest");
-const NEWEST_GCC: Compiler = Compiler("gcc-newest");
-const OLDEST_CLANG: Compiler = Compiler("clang-oldest");
-const NEWEST_CLANG: Compiler = Compiler("clang-newest");
+const COMPILERS: [Compiler; 2] = [Compiler::Gcc, Compiler::Clang];
 
 impl Compiler {
     fn is_gcc(self) -> bool {
-        self.0.starts_with("gcc")
+        self == Self::Gcc
     }
 
     fn driver(self) -> PathBuf {
-        let gcc = format!("{}-conda-linux-gnu-g++", std::env::consts::ARCH);
-        support::installed(self.0).join("bin").join(if self.is_gcc() { &gcc } else { "clang++" })
+        match self {
+            Self::Gcc => PathBuf::from("g++"),
+            Self::Clang => support::installed("clang-newest").join("bin/clang++"),
+        }
     }
 }
 
@@ -88,13 +89,12 @@ impl Build {
 
     /// Compiles and links `main`, and returns the program.
     fn link(&self, main: &str) -> PathBuf {
-        let language = if self.options.iter().any(|it| it == "-std=c11") { "-xc" } else { "-xc++" };
+        let language = if self.options.iter().any(|it| it == "-std=c23") { "-xc" } else { "-xc++" };
         let main = source(main);
         let library = support::library_flags();
-        let runtime = format!("-Wl,-rpath,{}/lib", support::installed(NEWEST_GCC.0).display());
-        // These compilers link against an older C library than the one that the libraries need.
+        // That Clang links against an older C library than the one that the libraries need.
         let undefined = "-Wl,--allow-shlib-undefined";
-        let mut arguments = vec![language, &main, "-xnone", "-o", "program", &runtime, undefined];
+        let mut arguments = vec![language, &main, "-xnone", "-o", "program", undefined];
         arguments.extend(self.inputs.iter().chain(&library).map(String::as_str));
         self.compile(&arguments);
         self.dir.path().join("program")
@@ -127,7 +127,7 @@ fn check_statements(compiler: Compiler) {
     const PROGRAM: &str = "c/same_bytes.c";
     const LAYOUT: &str = "{level} {file}:{line} {function} {message} {fields}";
     let dir = tempfile::tempdir().unwrap();
-    for (driver, language) in [("gcc", &["-std=c11"][..]), ("g++", &["-std=c++17", "-DFORMATS"])] {
+    for (driver, language) in [("gcc", &["-std=c23"][..]), ("g++", &["-std=c++23", "-DFORMATS"])] {
         let host = dir.path().join("host");
         let mut gcc = support::compiler(driver);
         gcc.args(language).arg(source(PROGRAM)).args(support::library_flags());
@@ -143,39 +143,20 @@ fn check_statements(compiler: Compiler) {
 }
 
 #[test]
-fn full_run_statements_work_with_the_oldest_gcc() {
-    check_statements(OLDEST_GCC);
-}
-
-#[test]
-fn full_run_statements_work_with_the_newest_gcc() {
-    check_statements(NEWEST_GCC);
-}
-
-#[test]
-fn full_run_statements_work_with_the_oldest_clang() {
-    check_statements(OLDEST_CLANG);
+fn full_run_statements_work_with_gcc() {
+    check_statements(Compiler::Gcc);
 }
 
 #[test]
 fn full_run_statements_work_with_the_newest_clang() {
-    check_statements(NEWEST_CLANG);
+    check_statements(Compiler::Clang);
 }
 
 #[test]
-fn full_run_all_of_the_cpp_api_compiles_with_the_oldest_compilers() {
-    for compiler in [OLDEST_GCC, OLDEST_CLANG] {
-        let build = Build::new(compiler, &["-std=c++17", "-O2"]);
-        build.compile(&["-c", &source("cpp/everything.cpp")]);
-    }
-}
-
-#[test]
-fn full_run_sinks_work_with_the_oldest_compilers() {
-    // The installed version of Abseil needs newer ones.
-    for compiler in [OLDEST_GCC, OLDEST_CLANG] {
-        for flags in [SPDLOG, QUILL, GLOG] {
-            let mut build = Build::new(compiler, &support::newest(flags));
+fn full_run_sinks_work_as_cpp17() {
+    for flags in frameworks() {
+        for compiler in COMPILERS {
+            let mut build = Build::new(compiler, &flags);
             build.options.push("-std=c++17".to_owned());
             assert_eq!(log_of(&build.link("imports/sink_include.cpp"), "{message}"), "paid\n");
         }
@@ -198,7 +179,7 @@ fn assert_orders(program: &Path) {
 
 #[test]
 fn full_run_the_headers_work_as_header_units() {
-    for compiler in [NEWEST_GCC, NEWEST_CLANG] {
+    for compiler in COMPILERS {
         for level in ["-O0", "-O2"] {
             let mut build = Build::with_modules(compiler, &[level]);
             build.add_header_unit("logdrive.hpp");
@@ -210,7 +191,7 @@ fn full_run_the_headers_work_as_header_units() {
 
 #[test]
 fn full_run_a_named_module_can_export_code_that_logs() {
-    for compiler in [NEWEST_GCC, NEWEST_CLANG] {
+    for compiler in COMPILERS {
         for level in ["-O0", "-O2"] {
             let mut build = Build::with_modules(compiler, &[level]);
             build.add_module("shop");
@@ -229,7 +210,7 @@ fn assert_sink_works(program: &Path) {
 #[test]
 fn full_run_sinks_work_in_header_units() {
     for flags in frameworks() {
-        for compiler in [NEWEST_GCC, NEWEST_CLANG] {
+        for compiler in COMPILERS {
             let mut build = Build::with_modules(compiler, &flags);
             build.add_header_unit("sink.h");
             assert_sink_works(&build.link("imports/sink_unit.cpp"));
@@ -240,7 +221,7 @@ fn full_run_sinks_work_in_header_units() {
 #[test]
 fn full_run_sinks_work_in_named_modules() {
     for flags in frameworks() {
-        for compiler in [NEWEST_GCC, NEWEST_CLANG] {
+        for compiler in COMPILERS {
             let mut build = Build::with_modules(compiler, &flags);
             build.add_module("sink");
             assert_sink_works(&build.link("imports/sink_user.cpp"));

@@ -47,7 +47,7 @@ struct Outcome {
 fn compile_driver(dir: &Path) -> PathBuf {
     let object = dir.join("guards.o");
     let mut compiler = support::compiler("gcc");
-    compiler.args(["-std=c11", "-D_GNU_SOURCE", "-O1", "-c", "-o"]).arg(&object);
+    compiler.args(["-std=c23", "-D_GNU_SOURCE", "-O1", "-c", "-o"]).arg(&object);
     support::succeed(compiler.arg(support::package().join("tests/guards/guards.c")));
     object
 }
@@ -164,7 +164,8 @@ impl Writer {
 }
 
 fn check_header(source: &str, options: &[&str], leaf: &'static str, renews_in_gate: bool) {
-    let compilers = if source.ends_with(".c") { ["gcc", "clang"] } else { ["g++", "clang++"] };
+    let compilers =
+        if source.ends_with(".c") { ["gcc", "clang-22"] } else { ["g++", "clang++-22"] };
     for (compiler, ()) in support::by_compiler(compilers.map(|name| (name, ()))) {
         println!("{compiler}");
         let dir = tempfile::tempdir().unwrap();
@@ -204,11 +205,9 @@ fn the_leaf_of_cpp_attributes_is_safe_at_every_step() {
 fn the_leaf_of_the_rust_macros_is_safe_at_every_step() {
     let dir = tempfile::tempdir().unwrap();
     let program = dir.path().join("writer-rs");
-    let core = support::core_crate();
     let mut rustc = Command::new("rustc");
     rustc.args(["--edition=2024", "-Dwarnings", "-Copt-level=3", "-Cstrip=debuginfo"]);
-    rustc.arg(format!("--extern=logdrive={}", core.display()));
-    rustc.arg(format!("-Ldependency={}", core.with_file_name("deps").display()));
+    rustc.args(support::core_crate_flags());
     rustc.arg(format!("-Clink-arg={}", compile_driver(dir.path()).display()));
     rustc.arg(support::package().join("tests/guards/writer.rs"));
     support::succeed(rustc.arg("-o").arg(&program));

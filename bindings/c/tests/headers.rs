@@ -22,18 +22,17 @@ fn check(compiler: &str, standard: &str, source: &str, options: &[&str]) -> Resu
 }
 
 /// Pairs of a C compiler and the matching C++ compiler.
-const COMPILERS: [(&str, &str); 3] =
-    [("gcc", "g++"), ("clang", "clang++"), ("clang-19", "clang++-19")];
+const COMPILERS: [(&str, &str); 2] = [("gcc", "g++"), ("clang-22", "clang++-22")];
 
 #[test]
 fn headers_compile_without_warnings_under_every_standard() {
     for (c, cpp) in support::by_compiler(COMPILERS) {
         for cut_off in ["-DLOGDRIVE_LEVEL_MIN=0", "-DLOGDRIVE_LEVEL_MIN=6", "-DLOGDRIVE_LOCATION=0"]
         {
-            for standard in support::by_tier(&["c99", "c2x"], &["c11", "c17"]) {
+            for standard in support::by_tier(&["c99", "c23"], &["c11", "c17"]) {
                 check(c, standard, "c/header.c", &[cut_off]).unwrap();
             }
-            for standard in support::by_tier(&["c++11", "c++20"], &["c++14", "c++17"]) {
+            for standard in support::by_tier(&["c++11", "c++23"], &["c++14", "c++17", "c++20"]) {
                 check(cpp, standard, "c/header.c", &["-xc++", "-Wold-style-cast", cut_off])
                     .unwrap();
             }
@@ -41,8 +40,8 @@ fn headers_compile_without_warnings_under_every_standard() {
         check(c, "c11", "c/header.c", &["-O2"]).unwrap();
         check(c, "c11", "c/one_table.c", &["-Wc++-compat"]).unwrap();
         check(c, "c11", "c/layout.c", &[]).unwrap();
-        // Other tests compile these two programs as C++17 and C++20, with the same warnings.
-        for standard in support::by_tier(&["c++2b"], &["c++17", "c++20"]) {
+        // Other tests compile these two programs as C++17 and C++23, with the same warnings.
+        for standard in support::by_tier(&["c++20"], &["c++17", "c++23"]) {
             check(cpp, standard, "cpp/everything.cpp", &[]).unwrap();
             check(cpp, standard, "cpp/texts.cpp", &[]).unwrap();
         }
@@ -53,18 +52,26 @@ fn headers_compile_without_warnings_under_every_standard() {
 #[cfg(target_arch = "x86_64")]
 fn calls_compile_in_functions_for_another_architecture() {
     for (compiler, level) in
-        support::by_compiler([("g++", "-Og"), ("g++", "-O2"), ("clang++", "-O1")])
+        support::by_compiler([("g++", "-Og"), ("g++", "-O2"), ("clang++-22", "-O1")])
     {
-        check(compiler, "c++17", "cpp/targets.cpp", &[level]).unwrap();
+        check(compiler, "c++23", "cpp/targets.cpp", &[level]).unwrap();
     }
 }
 
 #[test]
 fn mismatched_format_does_not_compile_even_if_its_level_is_compiled_out() {
-    for cut_off in ["-DLOGDRIVE_LEVEL_MIN=0", "-DLOGDRIVE_LEVEL_MIN=6"] {
-        for wrong in ["-DWRONG_FORMAT=LOGDRIVE_INFO", "-DWRONG_FORMAT=LOGDRIVE_INFOF"] {
-            let refused = check("gcc", "c11", "c/header.c", &[wrong, cut_off]).unwrap_err();
-            assert!(refused.contains("-Werror=format"), "{refused}");
+    let mistakes = [
+        "-DWRONG_FORMAT=LOGDRIVE_INFO",
+        "-DWRONG_FORMAT=LOGDRIVE_INFOF",
+        "-DWRONG_FORMAT_WITH=LOGDRIVE_INFOF_WITH",
+    ];
+    for (standard, language) in [("c23", "-xc"), ("c++11", "-xc++")] {
+        for cut_off in ["-DLOGDRIVE_LEVEL_MIN=0", "-DLOGDRIVE_LEVEL_MIN=6"] {
+            for wrong in mistakes {
+                let options = [language, wrong, cut_off];
+                let refused = check("gcc", standard, "c/header.c", &options).unwrap_err();
+                assert!(refused.contains("-Werror=format"), "{refused}");
+            }
         }
     }
 }
@@ -83,7 +90,7 @@ fn compiled_out_level_leaves_no_strings_in_the_object_file() {
     for (level, is_there) in [("-DLOGDRIVE_LEVEL_MIN=5", true), ("-DLOGDRIVE_LEVEL_MIN=6", false)] {
         let object = dir.path().join("header.o");
         let mut gcc = support::compiler("gcc");
-        gcc.args(["-std=c11", "-O0", level, "-c", "-o"]).arg(&object);
+        gcc.args(["-std=c23", "-O0", level, "-c", "-o"]).arg(&object);
         support::succeed(gcc.arg(support::package().join("tests/c/header.c")));
         let bytes = fs::read(object).unwrap();
         let marker = b"cut-off-marker";

@@ -398,7 +398,7 @@ fn a_handler_can_report_the_crash_of_a_call_with_a_dangling_string() {
 fn a_kv_or_key_may_outlive_its_temporaries() {
     let dir = tempfile::tempdir().unwrap();
     // The two evaluate arguments in opposite directions.
-    let cases = [("g++", Checker::Address), ("clang++", Checker::Valgrind)];
+    let cases = [("g++", Checker::Address), ("clang++-22", Checker::Valgrind)];
     for (compiler, checker) in support::by_compiler(cases) {
         let options = [&["-O0", "-g0"], checker.compiler_options()].concat();
         let program = support::compile_with(compiler, "cpp/stored.cpp", &options, dir.path());
@@ -412,9 +412,10 @@ fn cpp_statements_are_registered_once_and_never_confused() {
     let wrap = "-Wl,--wrap=logdrive_register";
     let merge = "-fmerge-all-constants";
     let gate = [("g++", "-O0"), ("g++", "-O2")];
-    let full_run = [("g++", "-Os"), ("g++", "-O3"), ("clang++", "-O2")];
+    let full_run = [("g++", "-Os"), ("g++", "-O3"), ("clang++-22", "-O2")];
     for (compiler, level) in support::by_tier(&gate, &full_run) {
-        let options = [level, "-g0", wrap, merge];
+        // From C++20 on, an array that is filled at run time is no format.
+        let options = ["-std=c++17", level, "-g0", wrap, merge];
         let program = support::compile_with(compiler, "cpp/statements.cpp", &options, dir.path());
         support::succeed(&mut Command::new(program));
     }
@@ -426,8 +427,9 @@ fn a_formatter_of_the_application_always_wins() {
     let newest = support::newest(&["-DLOGDRIVE_USE_FMT", "-lfmt"]);
     let gate = [("g++", newest.iter().map(String::as_str).collect())];
     let full_run = [
-        ("g++", vec!["-lfmt"]),
-        ("clang++-19", vec!["-std=c++2b", "-stdlib=libc++", "-DWITH_STD"]),
+        ("g++", vec!["-std=c++17", "-lfmt"]),
+        ("g++", vec!["-DWITH_STD"]),
+        ("clang++-22", vec!["-stdlib=libc++", "-DWITH_STD"]),
     ];
     for (compiler, options) in support::by_tier(&gate, &full_run) {
         let options = [options, vec!["-O0", "-g0"]].concat();
@@ -438,13 +440,14 @@ fn a_formatter_of_the_application_always_wins() {
 
 #[test]
 fn every_cpp_log_call_is_delivered_exactly_once() {
-    let gate: [(&str, &[&str]); 2] =
-        [("g++", &["-std=c++17", "-fsanitize=address"]), ("g++", &["-std=c++20"])];
+    let gate: [(&str, &[&str]); 2] = [
+        ("g++", &["-std=c++17", "-fsanitize=address"]),
+        ("g++", &["-std=c++23", "-DNEEDS_FORMAT"]),
+    ];
     let full_run: [(&str, &[&str]); 3] = [
         ("g++", &["-std=c++17"]),
         ("g++", &["-std=c++17", "-DLOGDRIVE_USE_FMT", "-lfmt"]),
-        // Clang 19 with libc++ is the oldest toolchain in Debian 12 that has <format>.
-        ("clang++-19", &["-std=c++20", "-stdlib=libc++", "-DNEEDS_FORMAT"]),
+        ("clang++-22", &["-std=c++20", "-stdlib=libc++", "-DNEEDS_FORMAT"]),
     ];
     for (compiler, options) in support::by_tier(&gate, &full_run) {
         let receiver = Receiver::start();
@@ -483,7 +486,7 @@ fn cpp_tells_formats_from_messages_with_names_and_values() {
         (r#"{},"value":"{} {:s} [invalid format; arguments: ada 1]"}"#, 1),
         (r#"{"user":"ada","grade":"c"},"value":"{} and {}"}"#, 1),
     ];
-    for options in [["-std=c++17", "-fsanitize=address"], ["-std=c++20", "-O2"]] {
+    for options in [["-std=c++17", "-fsanitize=address"], ["-std=c++23", "-O2"]] {
         let receiver = Receiver::start();
         let program = support::compile("cpp/texts.cpp", &options, receiver.path());
         support::succeed(Command::new(program).arg(receiver.url() + "&record.origin=false"));
@@ -500,10 +503,10 @@ fn cpp_tells_formats_from_messages_with_names_and_values() {
 
 #[test]
 fn cpp_formats_produce_the_same_text_as_fmt_and_std_format() {
-    for (compiler, options) in support::by_compiler([
-        ("g++", ["-DLOGDRIVE_USE_FMT", "-lfmt", "-O1"]),
-        ("clang++-19", ["-std=c++20", "-stdlib=libc++", "-O0"]),
-    ]) {
+    // Only C++17 compiles the case with an invalid literal format.
+    let gate = [("g++", vec!["-std=c++17", "-DLOGDRIVE_USE_FMT", "-lfmt"])];
+    let full_run = [("g++", vec!["-O0"]), ("clang++-22", vec!["-stdlib=libc++", "-O0"])];
+    for (compiler, options) in support::by_tier(&gate, &full_run) {
         let receiver = Receiver::start();
         let program = support::compile_with(compiler, "cpp/dialect.cpp", &options, receiver.path());
         support::succeed(Command::new(program).arg(receiver.url()));
@@ -512,8 +515,8 @@ fn cpp_formats_produce_the_same_text_as_fmt_and_std_format() {
 
 #[test]
 fn a_throwing_callback_still_gets_receiver_up_and_down_events() {
-    let sanitized = &["-std=c++17", "-fsanitize=address,undefined"][..];
-    for options in support::by_tier(&[sanitized], &[&["-std=c++17"]]) {
+    let sanitized = &["-fsanitize=address,undefined"][..];
+    for options in support::by_tier(&[sanitized], &[&[]]) {
         let mut receiver = Receiver::start();
         let program = support::compile("cpp/events.cpp", options, receiver.path());
         let mut told =

@@ -35,12 +35,9 @@ fn with_c_program(file_name: &str, source: &str) -> Terminal {
 /// Returns a terminal in which `./shop` is the Rust program `source`.
 fn with_rust_program(source: &str) -> Terminal {
     let terminal = Terminal::new();
-    let library = support::library();
-    let built = library.parent().unwrap().display();
     let mut rustc = Command::new(Path::new(env!("CARGO")).with_file_name("rustc"));
     rustc.args(["--edition=2024", "-Dwarnings", "-Cstrip=symbols"]);
-    rustc.arg(format!("--extern=logdrive={built}/liblogdrive.rlib"));
-    rustc.arg(format!("-Ldependency={built}/deps"));
+    rustc.args(support::core_crate_flags());
     rustc.arg(terminal.save("shop.rs", source)).arg("--out-dir").arg(terminal.dir());
     support::succeed(&mut rustc);
     terminal

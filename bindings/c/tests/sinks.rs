@@ -559,7 +559,13 @@ fn every_load_of_a_plugin_shares_one_client_and_passes_the_checkers() {
     let plugin = compile("plugin", &flags.map(str::to_owned), dir.path());
     for checker in [Checker::Address, Checker::Thread, Checker::Valgrind] {
         let receiver = Receiver::start();
-        let host = support::compile("c/reload.c", checker.compiler_options(), dir.path());
+        let options = match checker {
+            // Valgrind 3.19 reports the loader's own reads if dlopen loads a library that has $ORIGIN
+            // in its search path, as GCC's libstdc++ may. So the host loads that at its start.
+            Checker::Valgrind => &["-Wl,--no-as-needed", "-lstdc++"],
+            _ => checker.compiler_options(),
+        };
+        let host = support::compile("c/reload.c", options, dir.path());
         let mut host = checker.command(&host);
         support::succeed(host.arg(&plugin).arg(receiver.url()).arg(LOADS.to_string()));
         assert_eq!(receiver.verified(), LOADS, "{checker:?}");

@@ -131,7 +131,7 @@ fn names_and_types_may_change_between_calls_and_invalid_calls_are_counted() {
 fn the_c_header_writes_registered_statements_itself() {
     let dir = tempfile::tempdir().unwrap();
     for (compiler, options) in
-        support::by_compiler([("gcc", ["-std=c99", "-O0"]), ("clang", ["-std=c11", "-O2"])])
+        support::by_compiler([("gcc", ["-std=c99", "-O0"]), ("clang-22", ["-std=c11", "-O2"])])
     {
         let options = [options[0], options[1], "-Wl,--wrap=logdrive_log_and_bind"];
         let program = support::compile_with(compiler, "c/statements.c", &options, dir.path());

@@ -35,7 +35,10 @@ static void on_event(const logdrive_event *event, void *count) {
   __atomic_store_n(&has_raced, 1, __ATOMIC_RELAXED);
 #endif
 #ifdef PROVE_LEAK
-  CHECK(malloc(4321) != NULL);
+  /* The compiler removes an allocation that is only compared with NULL. */
+  void *volatile leaked = malloc(4321);
+  CHECK(leaked != NULL);
+  leaked = NULL;
 #endif
 }
 
