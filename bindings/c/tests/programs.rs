@@ -157,7 +157,10 @@ fn a_plugin_with_the_static_library_leaves_no_dangling_handler() {
     linker.args(["-shared", "-Wl,--gc-sections,--strip-debug", "-o"]).arg(&plugin);
     linker.args(["open_url", "stream", "log", "close"].map(|name| format!("-ulogdrive_{name}")));
     linker.arg("-Wl,--version-script").arg(support::package().join("tests/c/plugin.map"));
-    support::succeed(linker.arg(support::library().with_extension("a")).args(["-lm", "-ldl"]));
+    linker.arg(support::library().with_extension("a")).args(["-lm", "-ldl"]);
+    // The unoptimized archive can take over a minute to link on a busy machine.
+    let linked = support::run_within(900, &linker);
+    assert!(linked.status.success(), "{}", String::from_utf8_lossy(&linked.stderr));
     // `--as-needed` drops the shared library, from which this program uses no symbol.
     let program = support::compile("c/unload_plugin.c", &["-Wl,--as-needed"], receiver.path());
     support::succeed(Command::new(program).arg(plugin).arg(receiver.url()));
