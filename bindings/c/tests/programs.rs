@@ -13,6 +13,9 @@ use support::{Checker, Receiver};
 
 const RECORDS_PER_THREAD: u64 = 800;
 
+/// Debian 12's shared libc++ is that of Clang 19, and lacks functions that the newer headers call.
+const STATIC_LIBCXX: &str = "-static-libstdc++";
+
 fn everything(options: &[&str], records_per_thread: u64, wrapper: &[&str]) {
     let receiver = Receiver::start();
     let program = support::compile("c/everything.c", options, receiver.path());
@@ -432,7 +435,7 @@ fn a_formatter_of_the_application_always_wins() {
     let full_run = [
         ("g++", vec!["-std=c++17", "-lfmt"]),
         ("g++", vec!["-DWITH_STD"]),
-        ("clang++-22", vec!["-stdlib=libc++", "-DWITH_STD"]),
+        ("clang++-22", vec!["-stdlib=libc++", STATIC_LIBCXX, "-DWITH_STD"]),
     ];
     for (compiler, options) in support::by_tier(&gate, &full_run) {
         let options = [options, vec!["-O0", "-g0"]].concat();
@@ -450,7 +453,7 @@ fn every_cpp_log_call_is_delivered_exactly_once() {
     let full_run: [(&str, &[&str]); 3] = [
         ("g++", &["-std=c++17"]),
         ("g++", &["-std=c++17", "-DLOGDRIVE_USE_FMT", "-lfmt"]),
-        ("clang++-22", &["-std=c++20", "-stdlib=libc++", "-DNEEDS_FORMAT"]),
+        ("clang++-22", &["-std=c++20", "-stdlib=libc++", STATIC_LIBCXX, "-DNEEDS_FORMAT"]),
     ];
     for (compiler, options) in support::by_tier(&gate, &full_run) {
         let receiver = Receiver::start();
@@ -508,7 +511,8 @@ fn cpp_tells_formats_from_messages_with_names_and_values() {
 fn cpp_formats_produce_the_same_text_as_fmt_and_std_format() {
     // Only C++17 compiles the case with an invalid literal format.
     let gate = [("g++", vec!["-std=c++17", "-DLOGDRIVE_USE_FMT", "-lfmt"])];
-    let full_run = [("g++", vec!["-O0"]), ("clang++-22", vec!["-stdlib=libc++", "-O0"])];
+    // libstdc++ 16 is no reference: it gives no text for a large number in `{:#.0f}`.
+    let full_run = [("clang++-22", vec!["-stdlib=libc++", STATIC_LIBCXX, "-O0"])];
     for (compiler, options) in support::by_tier(&gate, &full_run) {
         let receiver = Receiver::start();
         let program = support::compile_with(compiler, "cpp/dialect.cpp", &options, receiver.path());
