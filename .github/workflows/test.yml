@@ -10,7 +10,7 @@ permissions:
   contents: read
 
 env:
-  RUSTUP_TOOLCHAIN: 1.95.0
+  RUSTUP_TOOLCHAIN: 1.100.1
 
 jobs:
   # `make test`, the linters, and the process, fault, C, Python, Java and compatibility suites.
@@ -18,7 +18,7 @@ jobs:
     runs-on: ubuntu-24.04
     container:
       # The gate installs the packages of Debian 12.
-      image: rust:1.95.0-bookworm
+      image: rust:1.100.1-bookworm
       # The tests mount file systems, keep rings in /dev/shm, and need orphans to be reaped.
       options: --privileged --init --shm-size 2g
     timeout-minutes: 180

@@ -8,8 +8,8 @@ use std::time::SystemTime;
 /// Returns the target directory of the running test's profile.
 pub fn profile_dir() -> PathBuf {
     let test = std::env::current_exe().unwrap();
-    // Cargo puts a test in PROFILE/build/PACKAGE/HASH/out.
-    test.ancestors().nth(5).unwrap().to_owned()
+    // A test is in PROFILE/build/PACKAGE/HASH/out, or with the cross toolchain in PROFILE/deps.
+    test.ancestors().find(|dir| dir.join("build").is_dir()).unwrap().to_owned()
 }
 
 /// Returns the path of the artifact `name` of `make build`. Panics unless it is up to date.
