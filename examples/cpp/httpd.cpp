@@ -1,4 +1,4 @@
-// A small HTTP server, on cpp-httplib, that logs its requests, in C++17.
+// A small HTTP server, on cpp-httplib, that logs its requests.
 //
 //   c++ -std=c++23 httpd.cpp -o httpd $(pkg-config --cflags --libs logdrive cpp-httplib) -pthread
 //   ./httpd 'receivers://127.0.0.1:9092/access-log?name=httpd' 8080

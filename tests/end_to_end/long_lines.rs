@@ -58,6 +58,21 @@ fn a_record_whose_line_would_be_too_long_arrives_truncated() {
 }
 
 #[test]
+fn elasticsearch_gets_the_whole_record_if_truncation_is_off() {
+    let (env, store) = (TestEnv::new(), start_store());
+    let options = "codec=none&record.truncate=false";
+    let url = env.url_with_scheme("elasticsearch", &[store.address], options);
+    let client = Client::open(&url).unwrap();
+
+    // It exceeds the limit only with its escapes.
+    let message = r#""abcdef""#.repeat((230 << 10) / 8);
+    client.log(Severity::Error, message.as_str()).unwrap();
+    client.close(wait::TIMEOUT).unwrap();
+
+    assert!(store.requests().concat().contains(&Value::from(message).to_string()));
+}
+
+#[test]
 fn the_parts_of_a_split_line_leave_room_for_their_encoding() {
     let line = r#"{"id": 4711, "sku": "a-4711"}, "#.repeat(30_000) + "end";
     for command in ["sidecar", "run"] {

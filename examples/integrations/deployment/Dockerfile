@@ -2,7 +2,7 @@
 #   docker build -f examples/integrations/deployment/Dockerfile -t logdrive .
 #   docker run -p 9092:9092 -v received:/var/lib/logdrive logdrive
 # Another image with glibc 2.36 or newer can copy /usr/local/bin/logdrive from it, for `logdrive run`.
-FROM rust:1.95-slim-bookworm AS build
+FROM rust:1.100-slim-bookworm AS build
 COPY . /source
 RUN cargo install --locked --path /source --profile dist --features cli,zookeeper --root /usr/local
 
