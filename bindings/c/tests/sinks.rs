@@ -560,8 +560,9 @@ fn every_load_of_a_plugin_shares_one_client_and_passes_the_checkers() {
     for checker in [Checker::Address, Checker::Thread, Checker::Valgrind] {
         let receiver = Receiver::start();
         let options = match checker {
-            // Valgrind 3.19 reports the loader's own reads if dlopen loads a library that has $ORIGIN
-            // in its search path, as GCC's libstdc++ may. So the host loads that at its start.
+            // Valgrind 3.19 reports the loader's own reads if dlopen loads a library that has
+            // $ORIGIN in its search path, as GCC's libstdc++ may. So the host loads that at its
+            // start.
             Checker::Valgrind => &["-Wl,--no-as-needed", "-lstdc++"],
             _ => checker.compiler_options(),
         };
