@@ -7,7 +7,7 @@ from pathlib import Path
 
 from podman import Manifest, Pod, Podman, wait_until
 
-JAVA = Path(shutil.which("java")).resolve()
+JAVA = Path(shutil.which("java") or "java").resolve(strict=True)
 PYTHON = Path(os.environ["SERVICE_PYTHON"])
 PROGRAMS = {
     "c": "/opt/shop",
