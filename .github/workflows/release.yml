@@ -24,26 +24,7 @@ jobs:
             qemu-user unzip
           git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - uses: actions/checkout@v4
-      - uses: actions/setup-java@v5
-        with:
-          distribution: temurin
-          java-version: 25
-      - name: Install Maven 3.10 with Debian's older Maven
-        run: |
-          mvn --batch-mode --quiet org.apache.maven.plugins:maven-dependency-plugin:3.11.0:copy \
-            -Dartifact=org.apache.maven:apache-maven:3.10.3:tar.gz:bin -DoutputDirectory=/opt
-          tar --extract --file /opt/apache-maven-3.10.3-bin.tar.gz --directory /opt
-          echo /opt/apache-maven-3.10.3/bin >>"$GITHUB_PATH"
-      - uses: mamba-org/setup-micromamba@v2
-        with:
-          micromamba-binary-path: /usr/local/bin/micromamba
-          init-shell: none
-      - name: Install Python
-        run: |
-          micromamba create --yes --quiet --prefix /opt/python --override-channels --channel conda-forge \
-            "python=$(cat .python-version)" pip
-          echo /opt/python/bin >>"$GITHUB_PATH"
-      - run: .github/install-c-tools
+      - uses: ./.github/actions/toolchains
       - run: make release
       - name: Check that the tag names this version
         run: test -f "target/packages/logdrive-${GITHUB_REF_NAME#v}.jar"
