@@ -162,7 +162,7 @@ def address_of(url: str) -> str:
 
 def _reopen(url: str | None, options: dict[str, Any], level: str | None = None) -> Client:
     for client in _exit.clients():
-        if client._opened_with == (url, options) and not client.closed:
+        if isinstance(client, Client) and client._opened_with == (url, options) and not client.closed:
             return client
     client = Client(url, **options)
     if level is not None:

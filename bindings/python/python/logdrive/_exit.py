@@ -16,11 +16,8 @@ import weakref
 from collections.abc import Callable
 from types import ModuleType
 
-from logdrive import _native, _printing, _signals, _uncaught, _unsent, _uvicorn
-
-TYPE_CHECKING = False
-if TYPE_CHECKING:
-    from logdrive._client import Client
+from logdrive import _excepthook, _native, _printing, _signals, _uvicorn
+from logdrive._native import Client
 
 # Behind the application's own finalizers, whose default is above 0.
 _FINALIZER_PRIORITY = -100
@@ -39,7 +36,7 @@ def watch(client: Client) -> None:
     hook_uvicorn()
     _signals.watch()
     if client._recorder != "off":
-        _uncaught.watch_for_recorder()
+        _excepthook.watch_for_recorder()
 
 
 def clients() -> list[Client]:
@@ -55,8 +52,7 @@ def hook_uvicorn() -> None:
 
 def _flush_all() -> None:
     # A child of multiprocessing calls no exception hook.
-    _uncaught.dump_if_failure(sys.exc_info()[1])
-    _unsent.check_at_exit()
+    _excepthook.dump_if_failure(sys.exc_info()[1])
     for callback in before_flush:
         callback()
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from logdrive import _exit, _passing, _patches
+from logdrive._client import SharedClient
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -41,4 +42,4 @@ def watch(module: Any, warn: Callable[[str], None]) -> None:
 
 def _has_own_client() -> bool:
     """The file may call it. That is not visible at once, because a client counts its records in the background."""
-    return any(not it._is_shared and not it.closed for it in _exit.clients())
+    return any(not isinstance(it, SharedClient) and not it.closed for it in _exit.clients())

@@ -1,4 +1,4 @@
-"""Ships the flight recorders at an uncaught exception, and passes that exception to `follow`.
+"""Passes an uncaught exception to `follow`.
 
 Only a wrapper in `sys.excepthook` sees what a program or a later hook passes on. `sys.__excepthook__` stays
 as it is, because a program calls it to print without reporting, and PyQt aborts if both are the same.
@@ -15,7 +15,7 @@ import traceback
 from collections.abc import Callable
 from types import TracebackType
 
-from logdrive import _imports, _native, _patches, _printing
+from logdrive import _excepthook, _imports, _patches, _printing
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -30,20 +30,9 @@ _unlogged: set[int] = set()
 in_own_hook: dict[int, BaseException] = {}
 # The exception that is ending the main thread, once it has been logged.
 _logged_last: BaseException | None = None
-# Whether a client has a flight recorder.
-_has_recorder = False
 # What `watch_for_follower` was given.
 _send: Callable[[logging.LogRecord], None] | None = None
 _observe_all: Callable[[], None] | None = None
-
-
-def watch_for_recorder() -> None:
-    """Ships the flight recorders at each uncaught exception."""
-    global _has_recorder
-    if not _has_recorder:
-        _has_recorder = True
-        _hook(sys)
-        _hook(threading)
 
 
 def watch_for_follower(send: Callable[[logging.LogRecord], None], observe_all: Callable[[], None]) -> None:
@@ -54,40 +43,10 @@ def watch_for_follower(send: Callable[[logging.LogRecord], None], observe_all: C
     global _send, _observe_all
     _send, _observe_all = send, observe_all
 
-    _hook(sys)
-    _hook(threading)
+    _excepthook.watch_for_reporter(_report)
     _imports.when_imported("code", _hide_from_consoles)
 
     atexit.register(_send_last)
-
-
-def dump_if_failure(error: BaseException | None) -> None:
-    """Ships the flight recorders, unless this is a request to exit."""
-    if isinstance(error, Exception):
-        _native._dump_for_exception()
-
-
-def _hook(module: Any) -> None:
-    """Wraps the `excepthook` of `sys` or `threading`, unless ours is called first already."""
-    earlier_hook = module.excepthook
-    if _is_ours(earlier_hook):
-        return
-
-    def hook(*arguments: Any) -> None:
-        error = arguments[1] if module is sys else arguments[0].exc_value
-        if _has_recorder:
-            dump_if_failure(error)
-
-        if module is sys and _is_at_prompt():
-            earlier_hook(*arguments)
-        else:
-            _report(error, earlier_hook, arguments)
-
-    _patches.EXCEPTIONS.install(module, "excepthook", hook)
-
-
-def _is_ours(hook: object) -> bool:
-    return getattr(hook, "__globals__", None) is globals()
 
 
 class _SysOfConsoles:
@@ -128,9 +87,10 @@ def _is_typed(trace: TracebackType | None) -> bool:
     return hasattr(sys, "ps1") and (trace is None or trace.tb_frame.f_code.co_filename.startswith("<stdin"))
 
 
-def _report(error: BaseException | None, hook: Callable[..., object], arguments: tuple[object, ...]) -> None:
+def _report(module: object, error: BaseException | None, hook: Callable[..., object], arguments: tuple[object, ...]) -> None:
     """Calls the program's hook, and sends the exception unless that has logged it."""
-    if _observe_all is None or error is None or error is _logged_last:
+    is_at_prompt = module is sys and _is_at_prompt()
+    if is_at_prompt or _observe_all is None or error is None or error is _logged_last:
         hook(*arguments)
         return
 
@@ -161,7 +121,7 @@ def _send_last() -> None:
         return
 
     # Ours would have sent it. So if ours is in place, it has been restored since another hook reported the crash.
-    shows_message = _printing.is_plain(sys.excepthook) and not _is_ours(sys.excepthook)
+    shows_message = _printing.is_plain(sys.excepthook) and not _excepthook.is_ours(sys.excepthook)
     _send_if_failure(error, shows_message)
 
 

@@ -15,7 +15,7 @@ from collections.abc import Callable
 from logging import CRITICAL, Logger, getHandlerByName, root
 from types import FrameType
 
-from logdrive import _observing, _roles, _temporary, _warnings
+from logdrive import _exit, _observing, _roles, _temporary, _warnings
 from logdrive._types import DeliveryWarning
 
 TYPE_CHECKING = False
@@ -271,3 +271,6 @@ def _watches_of(handler: Any) -> list[_Watch]:
 def _listed(names: list[str]) -> str:
     shown = sorted(set(names))
     return ", ".join(f"`{it}`" for it in shown[:_NAMES_MAX]) + (" and others" if len(shown) > _NAMES_MAX else "")
+
+
+_exit.before_flush.append(check_at_exit)

@@ -19,9 +19,11 @@ from logdrive._types import DeliveryWarning
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from typing import Any
+    from typing import Any, Protocol
 
-    from logdrive._client import Client
+    class _Client(Protocol):
+        def _deliver_warnings(self) -> None: ...
+
 
 # As many as the core keeps delivering in the background.
 _CLOSED_CLIENTS_MAX = 16
@@ -29,7 +31,7 @@ _CLOSED_CLIENTS_MAX = 16
 # Part of the core's advice to mount a volume. Any test with a temporary `state_dir` gets that in a container.
 _ADVICE = "is on the container's own root file system"
 
-_closed_clients: collections.deque[Client] = collections.deque(maxlen=_CLOSED_CLIENTS_MAX)
+_closed_clients: collections.deque[_Client] = collections.deque(maxlen=_CLOSED_CLIENTS_MAX)
 # Whether standard error has shown the warning of an outage.
 _has_shown_outage = False
 
@@ -146,7 +148,7 @@ def write_to_real_stderr(text: str) -> None:
             os.write(real, f"{text}\n".encode(errors="backslashreplace"))
 
 
-def follow_closed(client: Client) -> None:
+def follow_closed(client: _Client) -> None:
     """Keeps a client that was closed with a backlog, for its warning if records remain."""
     _closed_clients.append(client)
 
