@@ -18,10 +18,12 @@ def start() -> None:
     _has_run = True
 
     try:
-        import logdrive  # noqa: F401
+        from logdrive import _follow
     except ImportError as error:
         if "subinterpreter" not in str(error):
             raise
         if sys.stderr is not None:
             # One write, because the workers of a pool start at the same time.
             sys.stderr.write("logdrive: the records of a subinterpreter are not sent; log in the main interpreter\n")
+    else:
+        _follow.was_set_at_start = True

@@ -37,7 +37,7 @@ def log():
 @pytest.fixture(params=[False, True], ids=["alone", "beside_a_handler"])
 def follower(request, monkeypatch):
     """Once a process has created a `logdrive.Handler`, its records take the general path."""
-    monkeypatch.setattr(logdrive._observing, "_has_our_handlers", request.param)
+    monkeypatch.setattr(logdrive._presence, "has_our_handlers", request.param)
     following = logdrive.follow("memory://")
     yield following
     following.stop()

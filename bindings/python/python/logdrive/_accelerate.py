@@ -19,7 +19,7 @@ from __future__ import annotations
 import functools
 import logging
 
-from logdrive import _native, _observing, _originals, _patches, _roles, _temporary, _warnings
+from logdrive import _native, _originals, _patches, _presence, _roles, _temporary, _warnings
 from logdrive._types import DeliveryWarning
 
 _LEVELS = (logging.DEBUG, logging.INFO, logging.WARNING, logging.ERROR, logging.CRITICAL)
@@ -75,7 +75,7 @@ def why_not_accelerated(logger: logging.Logger | str | None = None, level: int |
         return "logdrive.accelerate() is not in effect"
     if type(accelerator) is not _native.Accelerator:
         return "`Logger._log` is patched"
-    if _observing.follower is not None:
+    if _presence.is_following:
         return "logdrive.follow needs every record"
     return accelerator._obstacle(logger, level) if level in _LEVELS else "the level is not a standard one"
 
@@ -87,7 +87,7 @@ def warn_if_useless() -> None:
     if not _was_called or _has_warned or not isinstance(_native.Accelerator, type):
         return
     # `basicConfig` has made the call, and `follow` needs every record.
-    if _observing.follower is not None:
+    if _presence.is_following:
         return
 
     first = None

@@ -6,21 +6,15 @@ import atexit
 import logging
 import os
 import sys
-import time
 
 from logdrive import (
     _abrupt_exit,
     _environment,
-    _events,
     _exit,
-    _formatting,
     _imports,
     _loguru_lines,
-    _masking,
     _observing,
-    _originals,
     _set_up,
-    _shown,
     _structlog_output,
     _uncaught,
     _warnings,
@@ -29,6 +23,7 @@ from logdrive import (
 from logdrive._client import Client, address_of
 from logdrive._errors import ConfigurationError
 from logdrive._handler import Handler
+from logdrive._output import Output
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -43,6 +38,8 @@ _SLOW_SERVER_SECONDS = 2.0
 _has_process_hooks = False
 # The follower that the variable has started.
 _of_variable: Follower | None = None
+# Whether the variable was set at the interpreter's start. `_logdrive_start` says so.
+was_set_at_start = False
 
 
 def follow(url: str | None = None, *, required: bool = True, **options: Any) -> Follower:
@@ -84,7 +81,7 @@ def follow(url: str | None = None, *, required: bool = True, **options: Any) -> 
     The exceptions of threads are not sent if a later `threading.excepthook` does not call the earlier one.
     Nor are those of greenlets, `atexit`, `__del__`, or a `Process` that calls `follow` only in its `run`.
     """
-    current = _observing.follower
+    current = _current()
     is_first_call = current is None or current._is_inherited
     if current is not None and not is_first_call and (url, options) in ((None, {}), (current._url, current._options)):
         current._open()
@@ -109,9 +106,13 @@ def follow(url: str | None = None, *, required: bool = True, **options: Any) -> 
     return follower
 
 
+def _current() -> Follower | None:
+    follower = _observing.follower
+    return follower if isinstance(follower, Follower) else None
+
+
 def _is_unused_late_start(follower: Follower) -> bool:
     """A program that sets the variable itself may mean it only for its subprocesses."""
-    was_set_at_start = getattr(sys.modules.get("_logdrive_start"), "_has_run", False)
     return follower is _of_variable and not follower._has_logged() and not was_set_at_start
 
 
@@ -138,7 +139,7 @@ def _open_for_script() -> None:
 
 def _close_for_abrupt_exit(status: int) -> None:
     """A program that knows nothing of logdrive cannot close the client itself."""
-    current = _observing.follower
+    current = _current()
     if current is None or current is not _of_variable or current._output is None:
         return
 
@@ -157,7 +158,7 @@ class Follower:
         # Whether this is a worker that was not forked, and has not asked to follow.
         self._is_inherited = is_inherited
         self._address = address_of(url)
-        self._output: _Output | None = None
+        self._output: Output | None = None
 
     @property
     def client(self) -> Client:
@@ -182,9 +183,9 @@ class Follower:
         self._close_unless_stalled()
         return is_flushed
 
-    def _open(self) -> _Output:
+    def _open(self) -> Output:
         if self._output is None:
-            self._output = _Output(self._url, **self._options)
+            self._output = Output(self._url, **self._options)
         return self._output
 
     def _has_logged(self) -> bool:
@@ -202,7 +203,7 @@ class Follower:
         is_in_url = f"&{option}=" in self._url.replace("?", "&")
         return is_in_url or keyword in self._options or bool(_environment.variable(f"LOGDRIVE_{keyword.upper()}"))
 
-    def _try_open(self) -> _Output | None:
+    def _try_open(self) -> Output | None:
         """Ends the following if a client that opens late cannot, so that the program runs on."""
         try:
             return self._open()
@@ -215,98 +216,6 @@ class Follower:
     def _close_unless_stalled(self) -> None:
         if self._output is not None:
             Handler.close(self._output)
-
-
-class _Output(Handler):
-    """The handler behind a follower. It is on no logger."""
-
-    _is_follower = True
-
-    def __init__(self, url: str, **options: Any) -> None:
-        super().__init__(url, **options)
-        # Earlier records have not passed our record factory.
-        self.opened_at = time.time()
-
-        # Whether a record gets the extras that a custom formatter does not name.
-        self._adds_extras = self.target._follows_fields if self._extras is None else self._extras
-        self._keeps_json = self.target._passes_json_through or self._extras is False
-
-    def send_line(self, record: logging.LogRecord, line: object, template: object, extras: _shown.Extras) -> None:
-        """Sends what a writer's line shows of a record. `_shown.of_line` describes the arguments."""
-        text = line if type(line) is str and "\x1b" not in line else _formatting.without_colours(_formatting.text(line))
-        is_whole = self._extras is False or (self._keeps_json and text.startswith("{"))
-        if extras is _shown.Extras.ON_REQUEST and not self._adds_extras:
-            extras = _shown.Extras.SHOWN
-
-        try:
-            shown = (text, {}, True) if is_whole else _shown.of_line(record, text, str(template), extras)
-        except Exception:
-            # The formatter may have left a record that cannot be formatted again, or a value's `str` fails.
-            shown = (text, {}, True)
-        self._send_shown(record, *shown)
-
-    def send_plain(self, record: logging.LogRecord, writer: Any) -> None:
-        """Sends a record that a plain formatter has written. Its message may be a line of JSON, as from structlog."""
-        may_unpack = not self._keeps_json and _originals.is_plain(writer.formatter or _originals.default_formatter())
-        shown = _shown.of_message(record) if may_unpack else None
-        if shown is None:
-            self.handle(record)
-        else:
-            self._send_shown(record, *shown)
-
-    def _send_shown(self, record: logging.LogRecord, message: str, attributes: dict[Any, Any], is_changed: bool) -> None:
-        # The core cannot apply `redact` to the values of the fields that it does not get.
-        if self._redacts:
-            masking = _masking.Masking(self.target)
-            masking.record(_events.unpacked(record))
-            message = masking.finish(message)
-            attributes = _shown.scanned(attributes, masking.finish)
-        if self._thread_name:
-            attributes = {"thread": record.threadName, **attributes}
-
-        try:
-            self._write_shown(record, message, attributes, is_changed)
-        except Exception:
-            # It has been counted.
-            self.handleError(record)
-
-    def fail(self, record: logging.LogRecord) -> None:
-        """Counts and reports a record that the current exception has kept from being sent."""
-        self._count_invalid(record)
-        self.handleError(record)
-
-    def close(self) -> None:
-        """Does nothing: `dictConfig` closes every handler that exists, which would end the run."""
-
-    def handleError(self, record: logging.LogRecord) -> None:  # noqa: N802
-        """Writes only a line, because the program's handler has printed the traceback of the same error."""
-        self._report(record, "error", _formatting.text(sys.exc_info()[1]))
-
-    def warn(self, message: str) -> None:
-        """Writes a line to standard error, past any redirection to the log."""
-        if self.target._warns:
-            _warnings.write_to_real_stderr(f"logdrive: {message}")
-
-    def _report(self, record: logging.LogRecord, kind: str, error: Exception | str) -> None:
-        if self._reports.due(kind):
-            self.warn(f"cannot log a record as it was given: {_formatting.text(error)}")
-
-    def _open_again(self) -> None:
-        """A stopped follower stays closed, even if another thread was about to send."""
-
-    def _handle_formatted(self, record: logging.LogRecord) -> None:
-        self.emit(record)
-
-    def _follow_levels(self) -> None:
-        super()._follow_levels()
-        # The follower may be older than the import of uvicorn.
-        _exit.hook_uvicorn()
-
-    def _describe_originals(self) -> _originals.Originals:
-        originals = super()._describe_originals()
-        # `Handler.handle` is replaced by our own hook, which hides nothing.
-        originals.base_handle = originals.default_formatter
-        return originals
 
 
 def _start(follower: Follower) -> None:
@@ -340,7 +249,7 @@ def _notice_loguru(module: Any) -> None:
 
 def _arguments_for_worker() -> tuple[str, dict[str, Any], bool, bool] | None:
     """A worker reads the variable itself."""
-    current = _observing.follower
+    current = _current()
     if current is None or current is _of_variable:
         return None
 
@@ -351,7 +260,7 @@ def _arguments_for_worker() -> tuple[str, dict[str, Any], bool, bool] | None:
 
 def _start_in_worker(url: str, options: dict[str, Any], has_parent_logged: bool) -> None:
     """Follows as the parent does, unless the worker has called `follow` while it imported the main module."""
-    current = _observing.follower
+    current = _current()
     if current is not None and current is not _of_variable:
         return
 
@@ -370,7 +279,7 @@ def _leave_to_parent_if_stalled() -> None:
     Its records stay in the spool, and its parent has a client that delivers them. The close warns,
     because that may happen only at the parent's exit.
     """
-    current = _observing.follower
+    current = _current()
     if current is None or not current._is_inherited or current._output is None:
         return
 

@@ -19,9 +19,9 @@ from logdrive import (
     _loguru_format,
     _masking,
     _native,
-    _observing,
     _originals,
     _pipe,
+    _presence,
     _standard_arguments,
     _trace,
     _unsent,
@@ -158,7 +158,7 @@ class Handler(_native.RecordHandler, logging.Handler):
         if not self._has_standard_line:
             self._offer_fast_path()
         if not self._is_follower:
-            _observing.expect_our_handlers()
+            _presence.expect_our_handlers()
             _unsent.watch(self, _is_called_by("logging.config", "configure", "fileConfig"))
         _levels.register(self)
         if target._sends_trace_ids:

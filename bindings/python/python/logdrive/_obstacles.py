@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from logging import DEBUG, NOTSET, Logger, root
 
-from logdrive import _loguru_levels, _native, _observing, _roles, _temporary
+from logdrive import _loguru_levels, _native, _presence, _roles, _temporary
 from logdrive._roles import handlers_of
 from logdrive._wanted import NUMBERS, OFF
 
@@ -87,7 +87,7 @@ def _reaches_any(logger: Logger, level: int, are_attached: bool) -> bool:
     handlers = handlers_of(logger, level)
     if are_attached:
         return any(isinstance(handler, _native.RecordHandler) for handler in handlers)
-    if _observing.follower is not None:
+    if _presence.is_following:
         return any(_roles.of(handler) is not _roles.DISCARDER for handler in handlers)
     return any(map(_may_wrap, handlers))
 

@@ -15,7 +15,7 @@ from collections.abc import Callable
 from logging import CRITICAL, Logger, getHandlerByName, root
 from types import FrameType
 
-from logdrive import _exit, _observing, _roles, _temporary, _warnings
+from logdrive import _exit, _presence, _roles, _temporary, _warnings
 from logdrive._types import DeliveryWarning
 
 TYPE_CHECKING = False
@@ -177,7 +177,7 @@ def _report(problems: dict[str, str]) -> None:
 def _problems(is_exit: bool) -> dict[str, str]:
     """Returns the description of each kind of problem that exists now."""
     problems: dict[str, str] = {}
-    if not _watches or _observing.follower is not None:
+    if not _watches or _presence.is_following:
         return problems
 
     # A test may have put mocks among the loggers.
