@@ -30,7 +30,6 @@ from logdrive import (
     _requests,
     _structlog_levels,
     _temporary,
-    _unsent,
 )
 from logdrive._wanted import NUMBERS, OFF, Wanted
 
@@ -73,6 +72,8 @@ _has_uwsgi_hook = False
 _is_used = False
 _pause_seconds: float = _UNUSED_INTERVAL_SECONDS
 _updated_sources: list[weakref.ref[Any]] = []
+# What the thread runs before each poll. Each function returns whether it needs another poll.
+before_poll: list[Callable[[], bool]] = []
 
 
 def register(source: Any) -> None:
@@ -139,8 +140,8 @@ def _run() -> None:
 
 def _update_in_thread() -> bool:
     try:
-        is_suspicious = _unsent.poll()
-        return update(may_start=True) or is_suspicious
+        needs_poll = [callback() for callback in before_poll]
+        return update(may_start=True) or any(needs_poll)
     except Exception:
         # A test may have put mocks among the loggers. Without the thread, nothing would revert a change.
         return True

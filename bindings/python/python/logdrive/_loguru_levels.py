@@ -17,12 +17,15 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from typing import Any
 
+# Whether the program has imported `logdrive.loguru`, which sets this.
+expects_sinks = False
+
 
 def apply(wanted: Wanted) -> str | None:
     """Returns what still hides the temporary level, or without one, a clause about the recorder."""
     ours = _our_handlers()
     if not ours:
-        is_unknown = "logdrive.loguru" in sys.modules and "loguru" in sys.modules and _core() is None
+        is_unknown = expects_sinks and "loguru" in sys.modules and _core() is None
         is_wanted = min(wanted.of_modules, wanted.recorder) < OFF
         return "this version of loguru keeps its levels" if is_unknown and is_wanted else None
     core = _core()

@@ -18,6 +18,8 @@ if TYPE_CHECKING:
 
 _LEVELS = {"log": 0, "debug": 10, "info": 20, "msg": 20, "warning": 30, "warn": 30, "error": 40}
 
+# The classes of the logger factories that write to logdrive. `logdrive.structlog` adds its own.
+our_factories: list[type] = []
 # The application's level while its class is changed, and otherwise 0.
 own_level = 0
 # The changed class, and its level for all loggers and for those that a rule names.
@@ -53,11 +55,12 @@ def apply(wanted: Wanted) -> str | None:
     if config is None:
         _restore()
         return None
-    wrapper, factory = config["wrapper_class"], type(config["logger_factory"]).__module__
-    if factory not in ("logdrive.structlog", "structlog.stdlib"):
+    wrapper, factory = config["wrapper_class"], type(config["logger_factory"])
+    is_ours = factory in our_factories
+    if not is_ours and factory.__module__ != "structlog.stdlib":
         _restore()
         return None
-    own, is_ours = _level_of(wrapper), factory == "logdrive.structlog"
+    own = _level_of(wrapper)
     # In front of `logging`, nothing would tell which of the further calls to discard.
     of_all = min(own, max(min(wanted.default, wanted.recorder) if is_ours else wanted.default, DEBUG))
     of_named = min(of_all, max(wanted.lowest, DEBUG)) if is_ours else of_all

@@ -15,7 +15,7 @@ from collections.abc import Callable
 from logging import CRITICAL, Logger, getHandlerByName, root
 from types import FrameType
 
-from logdrive import _exit, _presence, _roles, _temporary, _warnings
+from logdrive import _exit, _levels, _presence, _roles, _temporary, _warnings
 from logdrive._types import DeliveryWarning
 
 TYPE_CHECKING = False
@@ -273,4 +273,5 @@ def _listed(names: list[str]) -> str:
     return ", ".join(f"`{it}`" for it in shown[:_NAMES_MAX]) + (" and others" if len(shown) > _NAMES_MAX else "")
 
 
+_levels.before_poll.append(poll)
 _exit.before_flush.append(check_at_exit)

@@ -22,7 +22,7 @@ import logging
 from os import PathLike
 from typing import Any, TextIO
 
-from logdrive import _exceptions, _levels, _loguru_format
+from logdrive import _exceptions, _levels, _loguru_format, _loguru_levels
 from logdrive._formatting import OWN_LEVEL_FIELD
 from logdrive._handler import Handler
 from logdrive._masking import Masking
@@ -132,3 +132,6 @@ class Sink:
         """Flushes, and closes the client if this sink opened it."""
         self._handler.flush()
         self._handler.close()
+
+
+_loguru_levels.expects_sinks = True

@@ -145,3 +145,6 @@ def _find_origin(name: str) -> dict[str, object]:
         "funcName": "" if frame is None else frame.f_code.co_name,
         OWN_LEVEL_FIELD: _structlog_levels.own_level,
     }
+
+
+_structlog_levels.our_factories.append(LoggerFactory)
