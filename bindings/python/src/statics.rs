@@ -13,7 +13,7 @@ use crate::trace;
 /// The modules that log calls need. Imports fail once finalization has emptied `sys.modules`.
 const HELPERS: [&str; 9] = [
     "logging",
-    "logdrive._accelerate",
+    "logdrive._collector",
     "logdrive._errors",
     "logdrive._exceptions",
     "logdrive._formatting",

@@ -13,8 +13,6 @@ Use `logdrive.follow` with the `logging` module or loguru. `logdrive.Handler`, `
 from logdrive import (
     _backend,  # noqa: F401 (must precede every import of _native)
     _follow,
-    _requests,  # noqa: F401 (for the native module)
-    _translation,  # noqa: F401 (for the native module)
 )
 from logdrive._accelerate import accelerate, why_not_accelerated
 from logdrive._basic_config import basicConfig

@@ -28,20 +28,6 @@ _was_called = False
 _has_warned = False
 
 
-class RecordCollector:
-    """Stands in for a logger in `Logger._log`, to get the record of a call that has failed."""
-
-    record: logging.LogRecord
-
-    def __init__(self, logger: logging.Logger) -> None:
-        self.name = logger.name
-        self.findCaller = logger.findCaller
-        self.makeRecord = logger.makeRecord
-
-    def handle(self, record: logging.LogRecord) -> None:
-        self.record = record
-
-
 def accelerate() -> None:
     """Makes `logging` calls skip the `LogRecord` while only logdrive's handlers would read it.
 

@@ -29,4 +29,16 @@ _select()
 
 # The native module needs these during interpreter shutdown, when new imports can fail.
 # Bundlers such as PyInstaller do not see its imports either.
-from logdrive import _exceptions, _formatting, _gevent, _location, _values, _warnings  # noqa: E402, F401
+from logdrive import (  # noqa: E402, F401
+    _collector,
+    _creation,
+    _exceptions,
+    _formatting,
+    _gevent,
+    _location,
+    _requests,
+    _trace,
+    _upcalls,
+    _values,
+    _warnings,
+)

@@ -24,7 +24,9 @@ from logdrive import (
     _presence,
     _standard_arguments,
     _trace,
+    _translation,
     _unsent,
+    _upcalls,
     _warnings,
 )
 from logdrive._client import Client, SharedClient
@@ -440,6 +442,7 @@ class Handler(_native.RecordHandler, logging.Handler):
 
 _HANDLE = Handler.handle
 _EMIT = Handler.emit
+_upcalls.Translation = _translation.Translation
 
 
 def _is_called_by(module: str, *functions: str) -> bool:

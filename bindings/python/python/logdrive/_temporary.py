@@ -11,7 +11,7 @@ from __future__ import annotations
 import weakref
 from logging import NOTSET, Logger, root
 
-from logdrive import _native, _originals, _patches
+from logdrive import _native, _originals, _patches, _upcalls
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -160,3 +160,6 @@ def _get_logger(name: str) -> Any:
     if issubclass(type(logger), Logger):
         _follow(logger)
     return logger
+
+
+_upcalls.has_later_level = has_later_level
