@@ -258,7 +258,7 @@ impl Accelerator {
         keywords: Option<&Bound<'py, PyDict>>,
     ) -> PyResult<Bound<'py, PyAny>> {
         let py = logger.py();
-        let collector = statics::import(py, "logdrive._collector")?
+        let collector = statics::import(py, "logdrive._base._collector")?
             .call_method1(intern!(py, "RecordCollector"), (logger,))?;
         Self::original_of(slf, &collector)?.call(positional, keywords)?;
         collector.getattr(intern!(py, "record"))

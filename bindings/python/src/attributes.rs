@@ -69,7 +69,7 @@ impl<'a> Attributes<'a> {
             self.extend(extra.cast()?)?;
         }
 
-        let exceptions = || statics::import(py, "logdrive._exceptions");
+        let exceptions = || statics::import(py, "logdrive._base._exceptions");
         if let Some(argument) = exc_info {
             match exceptions().and_then(|it| it.call_method1("of_argument", (argument,))) {
                 Ok(described) => self.extend(described.cast()?)?,
@@ -93,7 +93,7 @@ impl<'a> Attributes<'a> {
         keywords: Option<&Bound<'_, PyDict>>,
         origin: Option<&Bound<'_, PyDict>>,
     ) -> PyResult<()> {
-        let helpers = statics::import(py, "logdrive._location");
+        let helpers = statics::import(py, "logdrive._base._location");
         match helpers.and_then(|it| it.call_method1("of_call", (keywords, origin))) {
             Ok(location) => self.extend(location.cast()?),
             Err(error) => self.defects.keep(py, error),

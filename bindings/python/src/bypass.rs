@@ -17,7 +17,7 @@ use crate::watch::Scrutiny;
 /// Ends the search in a hierarchy of loggers that has a cycle.
 pub(crate) const ANCESTORS_MAX: usize = 64;
 
-/// The native form of `logdrive._originals.Bypass`, which describes the fields.
+/// The native form of `logdrive._frameworks._originals.Bypass`, which describes the fields.
 #[derive(FromPyObject)]
 pub(crate) struct Bypass {
     of_making: Methods,
@@ -175,7 +175,7 @@ impl Bypass {
         if factory.is(&self.record_class) {
             return Some(true);
         }
-        let helpers = trace::loaded_module(intern!(py, "logdrive._creation"))?;
+        let helpers = trace::loaded_module(intern!(py, "logdrive._base._creation"))?;
         Some(factory.is(helpers.getattr(intern!(py, "plain_factory")).ok()?))
     }
 

@@ -20,7 +20,7 @@ use crate::{entry_point, logger};
 /// attributes.
 type Captured = (&'static str, String, Option<String>, String, Vec<(String, String)>);
 
-/// What `logdrive._standard_arguments.Translated.lend` makes, which describes the fields.
+/// What `logdrive._handler._standard_arguments.Translated.lend` makes, which describes the fields.
 #[derive(FromPyObject)]
 struct Console {
     destination: String,

@@ -1,4 +1,5 @@
-//! A `logging.Formatter` that `logdrive._translation` has translated, and the values of one line.
+//! A `logging.Formatter` that `logdrive._handler._translation` has translated, and the values of
+//! one line.
 //!
 //! The batcher puts a line together from a composed descriptor. The call does so itself if its
 //! record has further attributes, or a value that Python had to convert.
@@ -28,7 +29,7 @@ const VALUES_BYTES: usize = 256;
 /// A float in this range has an integer part that an `i64` holds exactly.
 const FLOAT_MAX: f64 = 1e15;
 
-/// The native form of `logdrive._translation.Translation`, which describes the fields.
+/// The native form of `logdrive._handler._translation.Translation`, which describes the fields.
 pub(crate) struct Format {
     pub(crate) watch: Watch,
     /// Why the formatter itself is needed.
@@ -51,7 +52,7 @@ struct FormattedSecond {
     texts: Vec<Vec<u8>>,
 }
 
-/// The native form of `logdrive._translation.Field`.
+/// The native form of `logdrive._handler._translation.Field`.
 struct Field {
     name: Py<PyString>,
     convert: Py<PyAny>,

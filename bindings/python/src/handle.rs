@@ -223,7 +223,7 @@ impl Handle {
     #[cold]
     fn deliver_all_warnings(&self, py: Python<'_>) -> PyResult<()> {
         self.deliver_warnings(py)?;
-        let warnings = statics::import(py, "logdrive._warnings");
+        let warnings = statics::import(py, "logdrive._base._warnings");
         match warnings.and_then(|warnings| warnings.call_method0("deliver_for_closed")) {
             Err(raised) if !raised.is_instance_of::<PyException>(py) => Err(raised),
             Ok(_) | Err(_) => Ok(()),

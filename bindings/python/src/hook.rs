@@ -39,7 +39,7 @@ pub(crate) struct Hook {
     capture: Capture,
 }
 
-/// The native form of `logdrive._recording.Capture`.
+/// The native form of `logdrive._levels._recording.Capture`.
 #[derive(FromPyObject)]
 struct Capture {
     bypass: Bypass,
@@ -190,7 +190,7 @@ impl Capture {
         self.level_check.check(logger).map_err(Obstacle::LoggerMethod)
     }
 
-    /// Tells `logdrive._recording` of the first obstacle of each logger.
+    /// Tells `logdrive._levels._recording` of the first obstacle of each logger.
     #[cold]
     fn note(&self, logger: &Object<'_>, obstacle: &Obstacle<'_>) -> PyResult<()> {
         let py = logger.py();

@@ -7,7 +7,7 @@ use logdrive_core::internals::record::directives::Threshold;
 use pyo3::prelude::*;
 use pyo3::types::{IntoPyDict, PyDict, PyString};
 
-/// The number of `logging` for each threshold, as in `logdrive._wanted.NUMBERS`.
+/// The number of `logging` for each threshold, as in `logdrive._levels._wanted.NUMBERS`.
 const SCALE: [i32; 7] = [1, 10, 20, 30, 40, 50, 1000];
 /// The lowest level above `logging.CRITICAL`.
 const OFF: i32 = 51;

@@ -66,7 +66,7 @@ impl Notices {
         if self.callback(py).is_some() {
             return Ok(false);
         }
-        match statics::import(py, "logdrive._warnings")
+        match statics::import(py, "logdrive._base._warnings")
             .and_then(|it| it.call_method0("would_block"))
         {
             Err(raised) if raised.is_instance_of::<PyException>(py) => Ok(false),
@@ -96,7 +96,7 @@ impl Notices {
 
         let resumptions = if is_postponed { Vec::new() } else { take_resumptions(client) };
         for message in resumptions.iter().filter(|_| self.callback(py).is_none()) {
-            let module = statics::import(py, "logdrive._warnings");
+            let module = statics::import(py, "logdrive._base._warnings");
             let text = format!("logdrive: {message}");
             report_exception(py, module.and_then(|it| it.call_method1("announce", (text,))))?;
         }
@@ -157,9 +157,8 @@ impl Notices {
             let warning = class.call1((format!("logdrive: {message}"), kind, count))?;
             match self.callback(py) {
                 Some(callback) => callback.bind(py).call1((warning,)),
-                None => {
-                    statics::import(py, "logdrive._warnings")?.call_method1("issue", (warning,))
-                }
+                None => statics::import(py, "logdrive._base._warnings")?
+                    .call_method1("issue", (warning,)),
             }
         };
 

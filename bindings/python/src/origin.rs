@@ -132,7 +132,7 @@ fn route_record(
 #[cold]
 fn has_later_level(py: Python<'_>, logger: &[u8]) -> bool {
     let name = String::from_utf8_lossy(logger);
-    statics::import(py, "logdrive._upcalls")
+    statics::import(py, "logdrive._base._upcalls")
         .and_then(|helpers| helpers.call_method1(intern!(py, "has_later_level"), (name,)))
         .is_ok_and(|answer| answer.is_truthy().unwrap_or(false))
 }

@@ -91,7 +91,7 @@ impl Attribute {
     }
 }
 
-/// The native form of `logdrive._originals.Originals`, which describes the fields.
+/// The native form of `logdrive._frameworks._originals.Originals`, which describes the fields.
 #[derive(FromPyObject)]
 pub(crate) struct Originals {
     pub(crate) handler_attribute_count: usize,

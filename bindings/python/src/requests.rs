@@ -1,4 +1,4 @@
-//! Finds the request of a record, with `logdrive._requests`.
+//! Finds the request of a record, with `logdrive._base._requests`.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -19,7 +19,7 @@ pub(crate) const ID_NAME: &str = "request_id";
 static HAVE_IDS: AtomicBool = AtomicBool::new(false);
 static HELPERS: OnceBox<Helpers> = OnceBox::new();
 
-/// Some variables of `logdrive._requests`.
+/// Some variables of `logdrive._base._requests`.
 #[derive(FromPyObject)]
 struct Helpers {
     identify: Py<PyAny>,
@@ -27,7 +27,7 @@ struct Helpers {
     no_variables: Py<PyDict>,
 }
 
-/// The native form of `logdrive._requests.Request`.
+/// The native form of `logdrive._base._requests.Request`.
 #[derive(Default)]
 pub(crate) struct Request<'py> {
     /// It is 0 outside a request.
@@ -50,7 +50,7 @@ pub(crate) fn have_ids() -> bool {
 
 impl<'py> Request<'py> {
     pub(crate) fn of(py: Python<'py>, source: Source<'_, 'py>) -> PyResult<Self> {
-        let load = || statics::import(py, "logdrive._requests")?.extract();
+        let load = || statics::import(py, "logdrive._base._requests")?.extract();
         let Helpers { identify, getters, no_variables } = statics::get_or_create(&HELPERS, load)?;
         if let Source::Record(fields) = source {
             return Self::from_tuple(&identify.bind(py).call1((fields,))?);

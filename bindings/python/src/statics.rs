@@ -13,14 +13,14 @@ use crate::trace;
 /// The modules that log calls need. Imports fail once finalization has emptied `sys.modules`.
 const HELPERS: [&str; 9] = [
     "logging",
-    "logdrive._collector",
+    "logdrive._base._collector",
     "logdrive._errors",
-    "logdrive._exceptions",
-    "logdrive._formatting",
-    "logdrive._requests",
+    "logdrive._base._exceptions",
+    "logdrive._base._formatting",
+    "logdrive._base._requests",
     "logdrive._types",
-    "logdrive._values",
-    "logdrive._warnings",
+    "logdrive._base._values",
+    "logdrive._base._warnings",
 ];
 
 static KEPT_HELPERS: OnceBox<Py<PyDict>> = OnceBox::new();

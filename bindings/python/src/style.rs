@@ -98,7 +98,7 @@ impl FastPath {
 
     #[cold]
     fn translate(&self, handler: &Bound<'_, PyAny>, count: usize) -> Option<Arc<Format>> {
-        let format = statics::import(handler.py(), "logdrive._upcalls")
+        let format = statics::import(handler.py(), "logdrive._base._upcalls")
             .and_then(|helpers| helpers.call_method1("Translation", (handler,)))
             .and_then(|translation| Format::new(&translation, self.writes_lines))
             .ok()

@@ -24,11 +24,11 @@ pub(crate) fn of_record<'py>(fields: &Bound<'py, PyDict>) -> PyResult<Option<Bou
     Ok(ids.transpose()?.filter(|ids| !ids.is_none()))
 }
 
-/// Returns `logdrive._trace` if the application uses OpenTelemetry.
+/// Returns `logdrive._base._trace` if the application uses OpenTelemetry.
 #[inline]
 fn helpers(py: Python<'_>) -> Option<Bound<'_, PyAny>> {
     loaded_module(intern!(py, "opentelemetry.trace"))?;
-    loaded_module(intern!(py, "logdrive._trace"))
+    loaded_module(intern!(py, "logdrive._base._trace"))
 }
 
 /// Looks up a module without importing it. Interpreter shutdown replaces modules with `None`.

@@ -120,7 +120,7 @@ impl Converter<'_> {
         }
 
         let to_builtin = statics::get_or_create(&TO_BUILTIN, || {
-            Ok(statics::import(py, "logdrive._values")?.getattr("to_builtin")?.unbind())
+            Ok(statics::import(py, "logdrive._base._values")?.getattr("to_builtin")?.unbind())
         });
         match to_builtin.and_then(|convert| convert.bind(py).call1((value,))) {
             Ok(converted) if self.builtin(name, &converted, identity)? => return Ok(()),

@@ -20,7 +20,7 @@ pub(crate) enum Scrutiny {
     Masking,
 }
 
-/// A part of `logdrive._translation.Translation`, which describes the fields.
+/// A part of `logdrive._handler._translation.Translation`, which describes the fields.
 #[derive(FromPyObject)]
 pub(crate) struct Watch {
     formatter: Py<PyAny>,

@@ -316,9 +316,9 @@ def test_the_queue_of_loguru_is_delivered_after_the_exit_flush(receiver, program
 
 def test_bundlers_see_every_module_that_the_native_one_imports(programs):
     sources = (pathlib.Path(__file__).parent.parent / "src").glob("*.rs")
-    needed = {name for path in sources for name in re.findall(r'"(logdrive\._\w+)"', path.read_text())}
+    needed = {name for path in sources for name in re.findall(r'"(logdrive\._[\w.]+)"', path.read_text())}
     loaded = programs.run("import logdrive, logging, sys; logdrive.basicConfig('memory://', format=''); print(*sys.modules)").split()
-    assert "logdrive._gevent" in needed and needed <= set(loaded)
+    assert "logdrive._base._gevent" in needed and needed <= set(loaded)
 
 
 def test_other_greenlets_run_during_a_flush(programs):

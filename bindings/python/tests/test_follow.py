@@ -37,7 +37,7 @@ def log():
 @pytest.fixture(params=[False, True], ids=["alone", "beside_a_handler"])
 def follower(request, monkeypatch):
     """Once a process has created a `logdrive.Handler`, its records take the general path."""
-    monkeypatch.setattr(logdrive._presence, "has_our_handlers", request.param)
+    monkeypatch.setattr(logdrive._frameworks._presence, "has_our_handlers", request.param)
     following = logdrive.follow("memory://")
     yield following
     following.stop()
@@ -95,16 +95,16 @@ def test_the_table_of_sent_records_is_bounded(follower, log):
     console(log)
     for _ in range(1000):
         log.info("order")
-    assert len(texts(follower)) == 1000 and len(logdrive._records.table) < 600
+    assert len(texts(follower)) == 1000 and len(logdrive._base._records.table) < 600
 
 
 def test_it_is_bounded_if_the_records_have_a_context_too(follower):
     handler = console()
     for _ in range(2000):
         record = logging.makeLogRecord({"name": "shop", "levelno": logging.INFO})
-        logdrive._creation._store(record, "request", "4711")
+        logdrive._base._creation._store(record, "request", "4711")
         handler.handle(record)
-    assert len(logdrive._records.table) < 600
+    assert len(logdrive._base._records.table) < 600
 
 
 def mask_by_filter(handler):

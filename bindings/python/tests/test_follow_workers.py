@@ -151,7 +151,7 @@ def test_a_spawned_worker_inherits_functions_paths_and_the_members_of_enumeratio
             print(multiprocessing.current_process().name)
         def work():
             logging.warning("order", extra={"card": "4111"})
-            print(sorted(logdrive._observing.follower._options))
+            print(sorted(logdrive._follow._observing.follower._options))
         if __name__ == "__main__":
             logdrive.follow(sys.argv[1], on_warning=warned, redact=Secret.CARD, spool_dir=Folder(), state_dir=pathlib.Path(sys.argv[2]))
             child = multiprocessing.get_context("spawn").Process(target=work, name="worker")

@@ -290,7 +290,7 @@ def test_a_bad_extra_costs_its_value_and_is_said_once(client, receiver, log, han
 
 def test_refusals_are_said_at_first_and_then_once_a_minute(client, log, handler, monkeypatch):
     said, now = [], [0.0]
-    monkeypatch.setattr(logdrive._reports.time, "monotonic", lambda: now[0])
+    monkeypatch.setattr(logdrive._handler._reports.time, "monotonic", lambda: now[0])
     monkeypatch.setattr(handler, "handleError", lambda record: said.append(str(sys.exc_info()[1])))
     client.close()
     for second in (0, 1, 59, 61, 62, 122):

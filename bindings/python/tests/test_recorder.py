@@ -23,7 +23,8 @@ import pytest
 from conftest import Programs, wait_until
 
 import logdrive
-from logdrive import _levels, _obstacles, _recording
+from logdrive import _levels
+from logdrive._levels import _obstacles, _recording
 
 ORIGINAL_METHODS = dict(vars(logging.Logger))
 
@@ -302,8 +303,9 @@ def test_the_explicit_form_hooks_nothing_and_records_guarded_calls(make: Callabl
 def test_lowering_loguru_and_structlog_is_reported(programs: Programs) -> None:
     source = """
         import logging, types, loguru, structlog, logdrive, logdrive.loguru, logdrive.structlog
-        from logdrive import _loguru_levels, _native, _structlog_levels
-        from logdrive._wanted import Wanted
+        from logdrive import _native
+        from logdrive._levels import _loguru_levels, _structlog_levels
+        from logdrive._levels._wanted import Wanted
         client, wanted = logdrive.Client("memory://?recorder=debug"), Wanted(_native.Rules([]), logging.DEBUG)
         structlog.configure(
             wrapper_class=structlog.make_filtering_bound_logger(logging.INFO),
@@ -363,7 +365,7 @@ def test_our_thread_calls_nothing_that_a_test_patches(programs: Programs, moment
 def test_a_record_in_a_span_has_no_attribute_of_ours(make: Callable[..., App]) -> None:
     from opentelemetry import trace
 
-    from logdrive import _creation, _records
+    from logdrive._base import _creation, _records
 
     app, records = make("&format=ecs"), []
     app.log.addFilter(records.append)

@@ -20,7 +20,7 @@ from opentelemetry import trace
 from opentelemetry.instrumentation.asgi import OpenTelemetryMiddleware
 
 import logdrive
-from logdrive import _creation
+from logdrive._base import _creation
 
 TRACE_ID = 0xABC
 

@@ -19,7 +19,7 @@ from conftest import PATIENCE_SECONDS, Programs, Receiver
 from loguru import logger as loguru_logger
 
 import logdrive
-from logdrive import _standard_arguments
+from logdrive._handler import _standard_arguments
 from logdrive.loguru import Sink
 from logdrive.structlog import LoggerFactory
 

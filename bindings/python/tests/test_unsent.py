@@ -104,13 +104,13 @@ def test_a_correct_program_gets_no_warning(programs, receiver, set_up):
 def test_a_check_lists_the_loggers_once(programs, receiver):
     source = f"""{START}
 import threading, types
-lists, listed = [], logdrive._temporary.loggers
-logdrive._unsent._temporary = types.SimpleNamespace(loggers=lambda: lists.append(threading.current_thread()) or listed())
+lists, listed = [], logdrive._levels._temporary.loggers
+logdrive._handler._unsent._temporary = types.SimpleNamespace(loggers=lambda: lists.append(threading.current_thread()) or listed())
 client = logdrive.Client(sys.argv[1])
 for logger in (root, *map(logging.getLogger, "abc")):
     logger.addHandler(logdrive.Handler(client))
     logger.info("order")
-logdrive._unsent.check_at_exit()
+logdrive._handler._unsent.check_at_exit()
 print(lists.count(threading.main_thread()))
 """
     assert programs.run(source, receiver.url()).splitlines()[-1] == "1"

@@ -63,9 +63,9 @@ def test_advice_about_a_containers_root_is_printed_and_never_raised(programs, ac
     # The test of volumes in tests/privileged checks that the core's warning has these words.
     advice = "state.dir=/tmp/x is on the container's own root file system"
     source = f"""
-        import warnings, logdrive, logdrive._warnings
+        import warnings, logdrive, logdrive._base._warnings
         warnings.simplefilter({action!r})
-        logdrive._warnings.issue(logdrive.DeliveryWarning({advice!r}, "crash_safety"))
+        logdrive._base._warnings.issue(logdrive.DeliveryWarning({advice!r}, "crash_safety"))
     """
     program = programs.start(source, stderr=-1)
     _, stderr = program.communicate(timeout=PATIENCE_SECONDS)

@@ -9,13 +9,33 @@ Use `logdrive.follow` with the `logging` module or loguru. `logdrive.Handler`, `
 `logdrive.loguru` are outputs that you add yourself.
 """
 
+# The source layout. A module may use only those below it, which tests/test_layers.py checks. A
+# subpackage's `__init__.py` begins with its job and its principal names.
+#
+# logdrive/
+# ├── loguru.py          the sink for loguru
+# ├── structlog.py       the logger factory for structlog
+# ├── _follow/           `follow`: sends what the program's own handlers write
+# ├── _handler/          `Handler`, `basicConfig` and `accelerate`
+# ├── _levels/           level control: `logdrive level` and the flight recorder, in each framework
+# ├── _frameworks/       reads the objects of `logging`, loguru and structlog
+# ├── _middleware.py     request IDs for ASGI and WSGI
+# ├── _client/           the direct API: `Client`, and its flush at the exit
+# ├── _backend.py        selects one of the next two
+# ├── _fallback.py       replaces the native module where that cannot be loaded
+# ├── _native.pyi        the native module, from ../../src
+# ├── _base/             warnings, patches, attributes, requests; all that the native module calls
+# ├── _logged_record.py  `LoggedRecord`
+# ├── _types.py          `DeliveryWarning`
+# └── _errors.py         the exceptions
+#
+# A public class stays in its module, whose name is in pickles and in the attribute `exception.type`.
+
 # A program may call `chroot` next, so all that clients and handlers need is imported here.
 from logdrive import (
     _backend,  # noqa: F401 (must precede every import of _native)
     _follow,
 )
-from logdrive._accelerate import accelerate, why_not_accelerated
-from logdrive._basic_config import basicConfig
 from logdrive._client import Client
 from logdrive._errors import (
     ConfigurationError,
@@ -27,6 +47,8 @@ from logdrive._errors import (
 )
 from logdrive._follow import Follower, follow
 from logdrive._handler import Handler
+from logdrive._handler._accelerate import accelerate, why_not_accelerated
+from logdrive._handler._basic_config import basicConfig
 from logdrive._native import VERSION as __version__
 from logdrive._native import Logger
 from logdrive._types import DeliveryWarning

@@ -29,7 +29,7 @@ _select()
 
 # The native module needs these during interpreter shutdown, when new imports can fail.
 # Bundlers such as PyInstaller do not see its imports either.
-from logdrive import (  # noqa: E402, F401
+from logdrive._base import (  # noqa: E402, F401
     _collector,
     _creation,
     _exceptions,

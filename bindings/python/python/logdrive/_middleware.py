@@ -20,8 +20,10 @@ from collections.abc import Awaitable, Callable, Iterable, Iterator, MutableMapp
 from contextvars import ContextVar
 from typing import Any, TypeVar
 
-from logdrive import _exit, _native, _requests, _trace
-from logdrive._requests import Request, of_middleware
+from logdrive import _native
+from logdrive._base import _requests, _trace
+from logdrive._base._requests import Request, of_middleware
+from logdrive._client import _exit
 
 _Result = TypeVar("_Result")
 # A client chooses the header's value, which then appears in every record.

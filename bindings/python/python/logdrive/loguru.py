@@ -22,12 +22,15 @@ import logging
 from os import PathLike
 from typing import Any, TextIO
 
-from logdrive import _exceptions, _levels, _loguru_format, _loguru_levels
-from logdrive._formatting import OWN_LEVEL_FIELD
+from logdrive import _levels
+from logdrive._base import _exceptions
+from logdrive._base._formatting import OWN_LEVEL_FIELD
+from logdrive._frameworks import _loguru_format
+from logdrive._frameworks._masking import Masking
 from logdrive._handler import Handler
-from logdrive._masking import Masking
+from logdrive._levels import _loguru_levels
+from logdrive._levels._wanted import OFF
 from logdrive._native import Logger
-from logdrive._wanted import OFF
 
 # What loguru makes of `format="{message}"`, for a stream and for a function.
 _PLAIN_FORMATS = ("{message}\n{exception}", "{message}{exception}")

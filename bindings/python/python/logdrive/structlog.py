@@ -23,9 +23,11 @@ from collections.abc import MutableMapping
 from types import FrameType
 from typing import Any
 
-from logdrive import _events, _levels, _structlog_levels
+from logdrive import _levels
+from logdrive._base._formatting import OWN_LEVEL_FIELD
 from logdrive._client import SharedClient
-from logdrive._formatting import OWN_LEVEL_FIELD
+from logdrive._frameworks import _events
+from logdrive._levels import _structlog_levels
 from logdrive._native import Logger
 
 _CACHED_LOGGERS_MAX = 1024
