@@ -16,16 +16,16 @@ if [ -n "${FRESH_SEEDS:-}" ]; then export PROPTEST_RNG_SEED=${PROPTEST_RNG_SEED:
 umask 022
 peers_dir=${PEERS_DIR:-$PWD/target/peers}
 # The one build configuration of all tiers. maturin builds the Python package.
-features=cli,log,slog,tracing,opentelemetry,crash_points
+features=log,slog,tracing,opentelemetry,crash_points
 # Otherwise `network` would compile everything again. The other tiers avoid its dependencies.
 if [ -n "${IN_FULL_RUN:-}" ]; then features=zookeeper,$features; fi
 workspace=("${locked[@]}" --workspace --exclude logdrive-python --features "$features")
 # The packages of `make test`. They select the same features as the workspace, with fewer crates.
-main_packages=("${locked[@]}" -p logdrive -p logdrive-bindings --features "$features")
+main_packages=("${locked[@]}" -p logdrive -p logdrive-cli -p logdrive-bindings --features "$features")
 # Unit tests that `make models` runs instead of `make unit`.
 slow_models=(
     ::slow_ load_balancer::tests::{rebinding,storm}:: pipeline::sender::{simulation,tests::capacity}::
-    storage::spool::tests::{model,every_write}:: tools::sidecar::files::tests::model::
+    storage::spool::tests::{model,every_write}:: sidecar::files::tests::model::
 )
 failed_steps=()
 failed_command=

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Lines of a file into OpenSearch: logdrive's sidecar beside rsyslog's omelasticsearch.
 
-    cargo build --release --features cli
+    cargo build --release -p logdrive-cli
     benches/documents.py [--runs 3] [--lines 200000]
     benches/documents.py --trouble [--lines 1000000]
 

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """What `logdrive run` costs, beside `| cat`, `| logdrive ship`, and the sidecar and the Collector on a file.
 
-    cargo build --release --features cli
+    cargo build --release -p logdrive-cli
     tests/peers/setup.sh collector
     benches/entry_point.py [--runs 3] [--lines 500000] [--only run,ship] SAMPLE...
 

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Lines of a file into the same receiver: logdrive's sidecar, rsyslog's imfile, Flume's TAILDIR.
 
-    cargo build --release --features cli
+    cargo build --release -p logdrive-cli
     benches/files.py [--runs 3] [--lines 2000000] [--only logdrive,json,rsyslog,flume]
     benches/files.py --idle 10000
 

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Files to OTLP/HTTP with gzip: the sidecar against the Collector's filelog and otlphttp.
 
-    cargo build --release --features cli
+    cargo build --release -p logdrive-cli
     go build -C benches/collector -o ../../target/collector
     benches/otlp.py [--runs 3] [--lines 1000000] [--cases plain,cri,json] [--sample FILE]
 

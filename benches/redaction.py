@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Counts the instructions that redaction adds to a line of `logdrive run`, and the lines that it changes.
 
-    cargo build --release --features cli
+    cargo build --release -p logdrive-cli
     benches/redaction.py target/release/logdrive SAMPLE...
 
 The program is `cat`, which gets the lines of the SAMPLE files, and the destination is a JSON file. Needs valgrind.

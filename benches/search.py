@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """The cost of finding a line, and of keeping it, against zstd and ripgrep on a plain file.
 
-    cargo build --release --features cli
+    cargo build --release -p logdrive-cli
     LOGHUB=DIR benches/search.py cpu [--megabytes 1000] [--runs 5]
     LOGHUB=DIR benches/search.py disk [--seconds 300]
 

@@ -9,7 +9,8 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
 use logdrive::Config;
-use logdrive::internals::config::{Accepts, Kind, OPTIONS, OptionSpec, settings_of};
+use logdrive::internals::bindings::config::{OPTIONS, settings_of};
+use logdrive::internals::testing::config::{Accepts, Kind, OptionSpec};
 use outline::{ESSENTIAL, INTRODUCTION, SECTIONS, SYNTAX, WHILE_UNSET};
 
 #[path = "configuration_docs/outline.rs"]

@@ -1,5 +1,5 @@
-//! The main job with the default features, and so in a plain `cargo test`. Those features have no
-//! receiver, so the records go to an HTTP server.
+//! The main job without the command, and so in the SDK's own `cargo test`. The records go to an
+//! HTTP server.
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 use std::io::{BufRead, BufReader, Read};

@@ -19,8 +19,8 @@ use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::os::unix::process::CommandExt;
 use std::process::Command;
 
-use logdrive::internals::client::{ClientExt, Start};
-use logdrive::internals::sys::file::create_private_directory;
+use logdrive::internals::bindings::client::{ClientExt, Start};
+use logdrive::internals::testing::sys::file::create_private_directory;
 use logdrive::{Client, Config, Severity};
 use support::ReceiverProcess;
 use support::process::{fork, wait_for};

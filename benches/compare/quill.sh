@@ -17,10 +17,10 @@ gcc -O3 -I "$out/include" -c bindings/c/benches/calls.c -o "$out/calls.o"
 g++ -std=c++23 -O3 -pthread -I "$out/include" benches/compare/native.cpp bindings/c/benches/calls.cpp \
     "$out/calls.o" -L "$out/lib" -llogdrive -Wl,-rpath,"$out/lib" -o "$out/native"
 # This also builds the command.
-cargo bench --profile "$profile" --features cli --bench call -- \
+cargo bench --profile "$profile" -p logdrive-cli --bench call -- \
     --beside "$out/native,$out/quill" --threads 4 "$@"
 # A static library would otherwise reach thread-local variables as a shared object does.
-cargo rustc --profile "$profile" --features cli --example statements -- -Crelocation-model=pie
+cargo rustc --profile "$profile" --example statements -- -Crelocation-model=pie
 python3 benches/statements/timing.py --prefix "$out" --quill "$out/peer" \
     --rust "$built/examples/libstatements.a" --seconds "${CALL_SECONDS:-180}"
 python3 benches/statements/run.py --prefix "$out" --quill "$out/peer" \

@@ -21,7 +21,7 @@ fi
 native=--enable-native-access=ALL-UNNAMED
 
 build=(cargo build --manifest-path "$repository/Cargo.toml" --profile "$profile" --quiet)
-[ -n "${BIN:-}" ] || "${build[@]}" --features cli --bin logdrive
+[ -n "${BIN:-}" ] || "${build[@]}" -p logdrive-cli
 "${build[@]}" -p logdrive-java
 export JNI_LIBRARY=$target/$profile/liblogdrive_jni.so
 mvn -B -q -DskipTests install

@@ -1,5 +1,5 @@
-//! The harness needs private items, so it is in src/tools/sidecar/files/fuzz.rs.
+//! The harness needs private items, so it is in src/cli/sidecar/files/fuzz.rs.
 
 #![no_main]
 
-libfuzzer_sys::fuzz_target!(|input: &[u8]| logdrive::internals::fuzz::checkpoint_file(input));
+libfuzzer_sys::fuzz_target!(|input: &[u8]| logdrive_cli::testing::fuzz::checkpoint_file(input));

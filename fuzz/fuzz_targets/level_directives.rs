@@ -2,4 +2,6 @@
 
 #![no_main]
 
-libfuzzer_sys::fuzz_target!(|input: &[u8]| logdrive::internals::fuzz::level_directives(input));
+libfuzzer_sys::fuzz_target!(|input: &[u8]| logdrive::internals::testing::fuzz::level_directives(
+    input
+));

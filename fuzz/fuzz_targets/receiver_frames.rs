@@ -8,13 +8,11 @@
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
-use logdrive::internals::outputs::kafka::errors::ErrorCode;
-use logdrive::internals::outputs::kafka::server::Request;
-use logdrive::internals::outputs::kafka::wire::Writer;
-use logdrive::internals::outputs::kafka::wire::fetch::PartitionFound;
-use logdrive::internals::outputs::kafka::wire::fetch::PartitionWanted;
-use logdrive::internals::outputs::kafka::wire::find_coordinator;
-use logdrive::internals::outputs::kafka::wire::frame::FrameBuffer;
+use logdrive::internals::testing::outputs::kafka::errors::ErrorCode;
+use logdrive::internals::testing::outputs::kafka::server::Request;
+use logdrive::internals::testing::outputs::kafka::wire::fetch::{PartitionFound, PartitionWanted};
+use logdrive::internals::testing::outputs::kafka::wire::frame::FrameBuffer;
+use logdrive::internals::testing::outputs::kafka::wire::{Writer, find_coordinator};
 
 const FRAME_BYTES_MAX: u32 = 1 << 16;
 

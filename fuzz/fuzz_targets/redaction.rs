@@ -2,4 +2,4 @@
 
 #![no_main]
 
-libfuzzer_sys::fuzz_target!(|input: &[u8]| logdrive::internals::fuzz::redaction(input));
+libfuzzer_sys::fuzz_target!(|input: &[u8]| logdrive::internals::testing::fuzz::redaction(input));

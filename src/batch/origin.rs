@@ -7,32 +7,32 @@ use crate::batch::identity::identity;
 use crate::batch::reader::RecordView;
 
 /// The name of the record header.
-pub(crate) const ORIGIN_NAME: &[u8] = b"logdrive.origin";
+pub const ORIGIN_NAME: &[u8] = b"logdrive.origin";
 
 /// The value of a `logdrive.origin` header.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Origin<'a>(pub &'a [u8]);
+pub struct Origin<'a>(pub &'a [u8]);
 
 impl<'a> Origin<'a> {
     /// Returns the header value for the client `name` on `host`.
-    pub(crate) fn encode(name: &str, host: &str) -> String {
+    pub fn encode(name: &str, host: &str) -> String {
         format!("{name} {host}")
     }
 
     /// Returns the origin that `record` states, which must have an identity header.
-    pub(crate) fn of(record: &RecordView<'a>) -> Option<Self> {
+    pub fn of(record: &RecordView<'a>) -> Option<Self> {
         identity(record)?;
         let (name, value) = record.headers().nth(1)?;
         value.filter(|_| name == ORIGIN_NAME).map(Self)
     }
 
     /// Returns the client's `name`.
-    pub(crate) fn name(self) -> &'a [u8] {
+    pub fn name(self) -> &'a [u8] {
         self.0.split(|byte| *byte == b' ').next().unwrap_or_default()
     }
 
     /// Returns the host name, which is empty if the client could not find it out.
-    pub(crate) fn host(self) -> &'a [u8] {
+    pub fn host(self) -> &'a [u8] {
         self.0.get(self.name().len() + 1..).unwrap_or_default()
     }
 }

@@ -1,4 +1,4 @@
-//! What the bindings and adapters need of a [`Client`], beyond its public API.
+//! What the bindings, the adapters and the command need of a [`Client`], beyond its public API.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,10 +12,13 @@ use crate::client::{Client, Start, start_error};
 use crate::config::Config;
 use crate::pipeline;
 use crate::pipeline::flush::Occasion;
+use crate::pipeline::source::RecordSource;
+use crate::pipeline::telemetry::Telemetry;
 use crate::primitives::error::{Code, Error};
 use crate::primitives::names;
 use crate::primitives::warning::Warning;
 use crate::ring::{Consumer, DumpCause};
+use crate::stats::Health;
 use crate::stats::health::records;
 use crate::stats::monitor::Check;
 use crate::sys::process::exit::is_finalizing;
@@ -141,6 +144,36 @@ pub trait ClientExt: Sized {
 
     /// For bindings that use `Config::poll_warnings`: removes and returns the pending warnings.
     fn take_warnings(&self) -> Vec<Warning>;
+
+    /// Like [`Client::start`], but also delivers the records of `others`, the sidecar's inputs.
+    ///
+    /// The spool never falls back to memory here, because an input does not read its data again
+    /// once that is committed to the spool.
+    ///
+    /// # Errors
+    ///
+    /// As for [`Client::start`], and if the disk is not writable.
+    fn start_with(config: &Config, others: Vec<Box<dyn RecordSource>>) -> Result<Self, Error>;
+
+    /// After a flush, returns how many of the records with the sequence numbers `numbers` the
+    /// destination has rejected. Returns `None` unless the rest of them are known to be delivered.
+    fn count_rejected(&self, numbers: &[u64]) -> Option<u64>;
+
+    /// Disables loss reports for records refused for these `reasons`, for a caller that retries
+    /// refused calls.
+    fn never_report(&self, reasons: &[&str]);
+
+    /// Returns the main destination's statistics and problems.
+    fn main_health(&self) -> Health;
+
+    /// Describes why the destinations have not acknowledged all records, if that is known.
+    fn obstacles(&self) -> Option<String>;
+
+    /// Returns the main destination's statistics, if the client has started.
+    fn telemetry(&self) -> Option<Telemetry>;
+
+    /// Returns the statistics of each destination.
+    fn all_telemetry(&self) -> Vec<Telemetry>;
 }
 
 impl ClientExt for Client {
@@ -313,5 +346,43 @@ impl ClientExt for Client {
             warnings.extend(pipeline.telemetry().warnings.take());
         }
         warnings
+    }
+
+    fn start_with(config: &Config, others: Vec<Box<dyn RecordSource>>) -> Result<Self, Error> {
+        let mut settings = config.settings()?;
+        settings.spool.memory_bytes_max = Some(0);
+        pipeline::check_dirs(&settings).map_err(start_error)?;
+        let locks = pipeline::rotate_on_open(&mut settings);
+        let fork_chain = ForkChain::start(Arc::new(settings), others).map_err(start_error)?;
+        Ok(Self::over(fork_chain.holding(locks), None))
+    }
+
+    fn count_rejected(&self, numbers: &[u64]) -> Option<u64> {
+        let telemetry = self.process()?.pipeline()?.telemetry();
+        telemetry.count_rejected(numbers)
+    }
+
+    fn never_report(&self, reasons: &[&str]) {
+        let Some(process) = self.process() else { return };
+        for reason in crate::ring::Refusal::ALL.iter().filter(|it| reasons.contains(&it.name())) {
+            let destinations = process.registry().arena().all_progress();
+            destinations.for_each(|progress| progress.store_reported_refusals(*reason, u64::MAX));
+        }
+    }
+
+    fn main_health(&self) -> Health {
+        self.telemetry().map(|telemetry| telemetry.health()).unwrap_or_default()
+    }
+
+    fn obstacles(&self) -> Option<String> {
+        Client::obstacles(self)
+    }
+
+    fn telemetry(&self) -> Option<Telemetry> {
+        Client::telemetry(self)
+    }
+
+    fn all_telemetry(&self) -> Vec<Telemetry> {
+        Client::all_telemetry(self)
     }
 }

@@ -32,7 +32,7 @@ use crate::sys::memory::shared_page::{Page, Writer};
 /// The number of entries in the level table of the C library.
 pub const TABLE_ENTRIES: usize = 1024;
 /// The start of the name of the page's file. The digit is the version of the layout.
-pub(crate) const FILE_PREFIX: &str = "logdrive-gates1-";
+pub const FILE_PREFIX: &str = "logdrive-gates1-";
 const FILTER_BYTES: usize = 16;
 const LOWEST_AT: usize = 0;
 const CHECKED_FROM_AT: usize = 1;
@@ -61,11 +61,11 @@ struct Private {
 
 /// Identifies a control file in a way that is the same in every mount namespace. It is never 0.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Address(pub(crate) u64);
+pub struct Address(pub u64);
 
 impl Address {
     /// Returns the address for the application `name` in the ring directory `root`, if that exists.
-    pub(crate) fn of(root: &Path, name: &str) -> Option<Self> {
+    pub fn of(root: &Path, name: &str) -> Option<Self> {
         let metadata = root.metadata().ok()?;
         let directory = label::mix(metadata.dev(), metadata.ino());
         Some(Self(label::hash(directory, name.as_bytes()) | 1))
@@ -259,33 +259,32 @@ fn store(place: &[AtomicU8], values: &[u8]) {
 }
 
 /// The page of another process. Its content is untrusted.
-#[cfg(feature = "cli")]
-pub(crate) struct ForeignPage {
+pub struct ForeignPage {
     file: std::fs::File,
     content: Box<Page>,
 }
 
-#[cfg(feature = "cli")]
 impl ForeignPage {
-    pub(crate) fn read(file: std::fs::File) -> std::io::Result<Self> {
+    /// Reads the page from its open file.
+    pub fn read(file: std::fs::File) -> std::io::Result<Self> {
         let mut bytes = [0; shared_page::BYTES];
         std::os::unix::fs::FileExt::read_exact_at(&file, &mut bytes, 0)?;
         Ok(Self { file, content: Box::new(bytes.map(AtomicU8::new)) })
     }
 
     /// Returns whether the process has a client with the control file `wanted`.
-    pub(crate) fn has(&self, wanted: Address) -> bool {
+    pub fn has(&self, wanted: Address) -> bool {
         self.filters_of(wanted).next().is_some()
     }
 
     /// Returns whether a logging framework comes before such a client.
-    pub(crate) fn has_framework(&self, wanted: Address) -> bool {
+    pub fn has_framework(&self, wanted: Address) -> bool {
         self.filters_of(wanted).any(|(_, level_filter)| flags(level_filter) & HAS_FRAMEWORK != 0)
     }
 
     /// Lets calls from the severity number `lowest` on pass the level filters of those clients, and
     /// makes the first call that they discard read the control file.
-    pub(crate) fn lower(&self, wanted: Address, lowest: u8) -> std::io::Result<()> {
+    pub fn lower(&self, wanted: Address, lowest: u8) -> std::io::Result<()> {
         use std::os::unix::fs::FileExt;
         for (offset, level_filter) in self.filters_of(wanted) {
             // Each byte is written after those that a call reads later.

@@ -4,7 +4,7 @@
 //! `shared_handle` shares a client among the adapters of logging frameworks.
 //!
 //! A log call writes to the calling thread's ring; this module never handles batches, spools or
-//! protocols. It may use every folder except `tools`.
+//! protocols. It may use every folder except `receiver`.
 
 mod async_close;
 mod capture;
@@ -40,16 +40,14 @@ use crate::client::logger::adapter_api::AdapterApi;
 use crate::client::logger::closer::Closer;
 use crate::client::logger::shared::LoggerCore;
 use crate::config::{Builder, Config, Control, DirectivesError, MAIN_DESTINATION};
-use crate::pipeline;
 use crate::pipeline::StartError;
 use crate::pipeline::flush::{FlushRequest, Occasion};
-use crate::pipeline::source::RecordSource;
 use crate::pipeline::telemetry::Telemetry;
 use crate::primitives::error::{Code, Error};
 use crate::primitives::ids::StreamId;
 use crate::record::Severity;
 use crate::ring::{Consumer, DumpCause};
-use crate::stats::{Health, Snapshot, losses};
+use crate::stats::{Snapshot, losses};
 
 /// The stream of the URL's topic.
 const FIRST_STREAM: StreamId = StreamId(0);
@@ -241,22 +239,6 @@ impl Client {
         Ok(client)
     }
 
-    /// Like [`Client::start`], but also delivers the records of `others`, the sidecar's inputs.
-    ///
-    /// The spool never falls back to memory here, because an input does not read its data again
-    /// once that is committed to the spool. Starting therefore fails if the disk is not writable.
-    pub(crate) fn start_with(
-        config: &Config,
-        others: Vec<Box<dyn RecordSource>>,
-    ) -> Result<Self, Error> {
-        let mut settings = config.settings()?;
-        settings.spool.memory_bytes_max = Some(0);
-        pipeline::check_dirs(&settings).map_err(start_error)?;
-        let locks = pipeline::rotate_on_open(&mut settings);
-        let fork_chain = ForkChain::start(Arc::new(settings), others).map_err(start_error)?;
-        Ok(Self::over(fork_chain.holding(locks), None))
-    }
-
     fn over(fork_chain: ForkChain, capture: Option<Consumer>) -> Self {
         let core = Arc::new_cyclic(|core: &Weak<LoggerCore>| {
             LoggerCore::new(fork_chain.belonging_to(core.clone()))
@@ -358,14 +340,6 @@ impl Client {
             }
         }
         Ok(self.report_losses_since(before))
-    }
-
-    /// After a flush, returns how many of the records with the sequence numbers `numbers` the
-    /// destination has rejected. Returns `None` unless the rest of them are known to be delivered.
-    #[cfg(feature = "cli")]
-    pub(crate) fn count_rejected(&self, numbers: &[u64]) -> Option<u64> {
-        let telemetry = self.process()?.pipeline()?.telemetry();
-        telemetry.count_rejected(numbers)
     }
 
     /// Returns a snapshot of the metrics for the destination in the client's URL. Takes a lock and
@@ -565,11 +539,6 @@ impl Client {
         all.reduce(|all, next| format!("{all}; {next}"))
     }
 
-    /// Returns the main destination's statistics and problems.
-    pub(crate) fn main_health(&self) -> Health {
-        self.telemetry().map(|telemetry| telemetry.health()).unwrap_or_default()
-    }
-
     /// Sets the minimum severity for all loggers that no rule of the option `level` matches.
     pub fn set_level(&self, level: Severity) {
         self.shared.core.set_level(level);
@@ -614,17 +583,6 @@ impl Client {
     /// ```
     pub fn dump(&self) {
         self.shared.core.fork_chain().dump_recorder(DumpCause::Request);
-    }
-
-    /// Disables loss reports for records refused for these `reasons`, for a caller that retries
-    /// refused calls.
-    #[cfg(feature = "cli")]
-    pub(crate) fn never_report(&self, reasons: &[&str]) {
-        let Some(process) = self.process() else { return };
-        for reason in crate::ring::Refusal::ALL.iter().filter(|it| reasons.contains(&it.name())) {
-            let destinations = process.registry().arena().all_progress();
-            destinations.for_each(|progress| progress.store_reported_refusals(*reason, u64::MAX));
-        }
     }
 
     /// Warns the application of a setting that is ignored.

@@ -1,6 +1,5 @@
 //! What the bindings set in a [`Config`], beyond its options.
 
-use crate::config::behaviour::ClientKind;
 use crate::config::lent_console::LentConsole;
 use crate::config::{Config, ConfigError, Settings};
 use crate::outputs::local::{Formatting, Margins};
@@ -42,7 +41,9 @@ pub fn set_sharing_key(config: &mut Config, key: u64) {
 /// Leaves SIGSEGV, SIGILL and SIGFPE without our handler. This is meant for the binding of a
 /// runtime that raises them in normal operation, as the JVM does.
 pub fn expect_sigsegv(config: &mut Config) {
-    config.adapt_to(ClientKind::RuntimeWithSigsegv);
+    let behaviour = &mut config.groups.client.behaviour;
+    behaviour.handles_faults = false;
+    behaviour.expects_calls_from_signal_handlers = false;
 }
 
 /// Sets what `time_zone=local` means, for a runtime with a time zone of its own. If the system
@@ -62,5 +63,5 @@ pub fn expect_margins(config: &mut Config, margins: Margins) {
 /// adapters that replace synchronous handlers, and must come before any option is set.
 pub fn prefer_direct_writes(config: &mut Config) {
     config.groups.client.direct_writes = true;
-    config.adapt_to(ClientKind::SynchronousAdapter);
+    config.groups.client.behaviour.flushes_files_at_error = true;
 }

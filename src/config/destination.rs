@@ -12,7 +12,6 @@ use crate::config::target::is_place;
 use crate::config::tenant_key::{KeyHash, TenantKey};
 use crate::outputs::SCHEMES;
 use crate::outputs::session::Routing;
-#[cfg(feature = "cli")]
 use crate::outputs::transport::host::parse_host;
 use crate::sys::fs::standard_stream::StandardStream;
 
@@ -30,7 +29,7 @@ const LOCAL: &str = "receivers://srv=";
 
 /// The destination of a slot's records, in a form that can be stored and compared.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Destination {
+pub struct Destination {
     pub(super) scheme: String,
     pub(super) places: Vec<String>,
     /// For `stdout://` and `stderr://`, identifies the file, pipe or terminal behind the stream
@@ -41,7 +40,7 @@ pub(crate) struct Destination {
 /// Decides which orphaned spools a client may adopt: those that were written for its own
 /// destination, even if the list of hosts has changed since.
 #[derive(Clone, Debug)]
-pub(crate) struct Adopter {
+pub struct Adopter {
     pub(super) own: Destination,
     /// The hosts and discovery sources that the destination used before, from
     /// `adoption.former_hosts`.
@@ -55,11 +54,11 @@ pub(crate) struct Adopter {
 
 /// A URL that a slot stores, and that messages may show.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct StoredUrl {
+pub struct StoredUrl {
     /// Printable ASCII without spaces.
-    pub(crate) text: String,
+    pub text: String,
     /// The options that were set, but are left out because they may hold a secret.
-    pub(crate) withheld: Vec<&'static str>,
+    pub withheld: Vec<&'static str>,
 }
 
 impl fmt::Display for StoredUrl {
@@ -77,7 +76,7 @@ impl Destination {
 
     /// Returns the text that identifies this destination to programs, as in JSON output. Unlike the
     /// URL that `Display` writes for people, it includes the route.
-    pub(crate) fn id(&self) -> String {
+    pub fn id(&self) -> String {
         if self.is_local() {
             self.to_string()
         } else {
@@ -98,25 +97,24 @@ impl Destination {
     }
 
     /// Returns whether this is a file or a standard stream.
-    pub(crate) fn is_local(&self) -> bool {
+    pub fn is_local(&self) -> bool {
         matches!(self.scheme.as_str(), "file" | "stdout" | "stderr")
     }
 
     /// Returns whether the servers are logdrive's receivers, whose data `logdrive verify` reads.
-    pub(crate) fn is_receivers(&self) -> bool {
+    pub fn is_receivers(&self) -> bool {
         self.scheme.strip_suffix(TLS_SUFFIX).unwrap_or(&self.scheme) == "receivers"
     }
 
     /// Returns whether both have the same scheme, and share a host or discovery source. For
     /// `stdout://` and `stderr://`, this does not compare the file, pipe or terminal behind them.
-    pub(crate) fn shares_url(&self, other: &Self) -> bool {
+    pub fn shares_url(&self, other: &Self) -> bool {
         self.scheme == other.scheme && self.places.iter().any(|it| other.places.contains(it))
     }
 
     /// Returns a URL that reaches this destination with default options, for a slot that stores
     /// none. Returns `None` if it has a discovery source or an HTTP request path.
-    #[cfg(feature = "cli")]
-    pub(crate) fn default_url(&self, topic: &str) -> Option<String> {
+    pub fn default_url(&self, topic: &str) -> Option<String> {
         if self.is_local() {
             return Some(self.to_string()).filter(|url| !url.contains('?'));
         }
@@ -172,13 +170,13 @@ impl Destination {
 
     /// Returns the destination's hosts and discovery sources (such as `srv=NAME`), in the syntax of
     /// the `adoption.former_hosts` option.
-    pub(crate) fn places(&self) -> &[String] {
+    pub fn places(&self) -> &[String] {
         &self.places
     }
 
     /// Returns the hash of the HTTP request path, query and tenant, which select where a server
     /// stores the records. Returns `None` if they are the defaults.
-    pub(crate) fn route(&self) -> Option<&str> {
+    pub fn route(&self) -> Option<&str> {
         let (_, route) = split_route(self.places.first()?)?;
         Some(route)
     }
@@ -247,7 +245,7 @@ impl Adopter {
     }
 
     /// Returns the client's own destination.
-    pub(crate) fn destination(&self) -> &Destination {
+    pub fn destination(&self) -> &Destination {
         &self.own
     }
 
@@ -280,7 +278,7 @@ impl Adopter {
 
     /// Returns whether records logged for a TLS destination would be sent in plain text, without
     /// `adoption.insecure_cleartext` allowing it.
-    pub(crate) fn is_downgrade(&self, left: &Destination) -> bool {
+    pub fn is_downgrade(&self, left: &Destination) -> bool {
         left.is_encrypted() && !self.own.is_encrypted() && !self.may_give_up_encryption
     }
 }
@@ -339,9 +337,8 @@ mod tests {
         ];
         for (url, spelling) in spellings {
             let Ok(settings) = Config::from_url(url).unwrap().settings() else {
-                let lacks_srv = url.contains("=srv") && !cfg!(feature = "srv");
                 let lacks_zookeeper = url.contains("=zookeeper") && !cfg!(feature = "zookeeper");
-                assert!(lacks_srv || lacks_zookeeper, "{url}");
+                assert!(lacks_zookeeper, "{url}");
                 continue;
             };
             let destination = Destination::from(&settings);

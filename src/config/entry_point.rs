@@ -38,7 +38,7 @@ pub(crate) fn own() -> Option<&'static Path> {
 }
 
 /// Returns the path that stands for a script, jar, module or main class.
-pub(crate) fn locate(entry_point: &Path) -> Option<PathBuf> {
+pub fn locate(entry_point: &Path) -> Option<PathBuf> {
     let file = fs::canonicalize(entry_point).ok().filter(|path| path.is_file());
     match file {
         Some(file) if !is_launcher(&file) => Some(without_main(&file).to_owned()),
@@ -55,8 +55,8 @@ pub(crate) fn stem(path: &Path) -> Option<String> {
     Some(stem.to_owned())
 }
 
-/// Returns the [`stem`] of `path` in printable ASCII.
-pub(crate) fn name(path: &Path) -> Option<String> {
+/// Returns the `stem` of `path` in printable ASCII.
+pub fn name(path: &Path) -> Option<String> {
     let printable = |c: char| if c.is_ascii_graphic() { c } else { '_' };
     Some(stem(path)?.chars().take(NAME_CHARS_MAX).map(printable).collect())
 }

@@ -14,15 +14,16 @@ const DESTINATION_VARIABLE_PREFIX: &str = "LOGDRIVE_DESTINATION_";
 
 /// An environment variable, without the artifacts of container templates. Compose turns an unset
 /// `${NAME}` into an empty value, and Docker's env files keep quotes.
-pub(crate) struct Variable {
+pub struct Variable {
     /// The value without enclosing quotes. `None` if it is blank, which counts as unset.
-    pub(crate) value: Option<OsString>,
+    pub value: Option<OsString>,
     /// Set if the value was in quotes. It omits the value, which may be a secret.
-    pub(crate) warning: Option<String>,
+    pub warning: Option<String>,
 }
 
 impl Variable {
-    pub(crate) fn new(name: &str, given: &OsStr) -> Self {
+    /// Interprets the value `given` of the environment variable `name`.
+    pub fn new(name: &str, given: &OsStr) -> Self {
         let unquoted = without_quotes(given.as_bytes().trim_ascii());
         let value = unquoted.unwrap_or(given.as_bytes());
         let is_set = !value.trim_ascii().is_empty();

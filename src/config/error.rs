@@ -120,7 +120,7 @@ pub(super) fn excerpt(text: &str) -> String {
 
 /// Returns a "did you mean" suffix for an error message if one of `known` resembles `name`, and
 /// otherwise an empty string.
-pub(crate) fn did_you_mean<'a>(name: &str, known: impl Iterator<Item = &'a str>) -> String {
+pub fn did_you_mean<'a>(name: &str, known: impl Iterator<Item = &'a str>) -> String {
     nearest(name, known).map_or(String::new(), |known| format!("; did you mean `{known}`?"))
 }
 

@@ -1,5 +1,4 @@
-//! Reads the TOML configuration files of the SDK and the commands. The SDK's becomes a flat list of
-//! dotted names and string values.
+//! Reads a TOML configuration file into a flat list of dotted names and string values.
 //!
 //! Invariant: an error has a position, but no text of the file other than keys. Any line may hold a
 //! secret, and the parser's own error has the whole file.
@@ -17,40 +16,8 @@ pub(super) fn read(path: &Path) -> Result<Vec<(String, String)>, ConfigError> {
     parse(&read_text(path)?)
 }
 
-/// Reads a file or a pipe into a `T`. `hint` gets an error and the file's text, and returns what to
-/// append to the message.
-#[cfg(feature = "cli")]
-pub(crate) fn deserialize<T: serde::de::DeserializeOwned>(
-    path: &Path,
-    hint: fn(&toml::de::Error, &str) -> String,
-) -> Result<T, ConfigError> {
-    let place = path.display().to_string();
-    let text = read_text(path).map_err(|error| error.at(&place))?;
-
-    toml::from_str(&text).map_err(|mut error| {
-        // Without the input, the error names its key instead of quoting its line.
-        error.set_input(None);
-        let cause = without_value(error.to_string().trim_end()).replace('\n', " ");
-        let message = format!("{}{cause}{}", position(&error, &text), hint(&error, &text));
-        ConfigError::File(message).at(place)
-    })
-}
-
-/// Removes the value from one of serde's messages, such as `invalid type: string "a", expected b`.
-#[cfg(feature = "cli")]
-fn without_value(message: &str) -> String {
-    let starts = ["invalid type", "invalid value", "unknown variant"];
-    if !starts.iter().any(|start| message.starts_with(start)) {
-        return message.to_owned();
-    }
-
-    let (found, expected) = message.split_at(message.rfind(", expected ").unwrap_or(message.len()));
-    let kind = found.split(['"', '`']).next().unwrap_or_default();
-    format!("{}{expected}", kind.trim_end())
-}
-
 /// Returns the start of a message, with the line and column of `error` in `text` if it has them.
-fn position(error: &toml::de::Error, text: &str) -> String {
+pub fn position(error: &toml::de::Error, text: &str) -> String {
     let before = error.span().and_then(|span| text.get(..span.start));
     let Some(before) = before else { return String::new() };
 
@@ -59,7 +26,8 @@ fn position(error: &toml::de::Error, text: &str) -> String {
     format!("line {line}, column {column}: ")
 }
 
-fn read_text(path: &Path) -> Result<String, ConfigError> {
+/// Reads a file or a pipe of limited size, which must be UTF-8.
+pub fn read_text(path: &Path) -> Result<String, ConfigError> {
     let mut bytes = Vec::new();
     let file = File::open(path).map_err(ConfigError::Unreadable)?;
     file.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes).map_err(ConfigError::Unreadable)?;

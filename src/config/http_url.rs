@@ -8,7 +8,7 @@ use crate::outputs::transport::host::{authority, parse_host};
 const URL_BYTES_MAX: usize = 4096;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct HttpUrl {
+pub struct HttpUrl {
     pub is_tls: bool,
     /// A name or an address, without brackets.
     pub host: String,
@@ -34,7 +34,7 @@ impl HttpUrl {
         Some(Self { is_tls, host, port, target: format!("{slash}{target}") })
     }
 
-    pub(crate) fn is_loopback(&self) -> bool {
+    pub fn is_loopback(&self) -> bool {
         is_loopback(&self.host)
     }
 

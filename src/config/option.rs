@@ -11,7 +11,7 @@ use crate::primitives::vec_map::VecMap;
 /// Whether an option was set explicitly. It does not take part in comparisons, because settings
 /// that spell out a default equal those that omit it.
 #[derive(Clone, Copy, Debug)]
-pub struct IsSet(pub(crate) bool);
+pub struct IsSet(pub bool);
 
 impl PartialEq for IsSet {
     fn eq(&self, _: &Self) -> bool {

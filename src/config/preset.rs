@@ -85,20 +85,6 @@ mod tests {
         assert!(!jvm.settings().unwrap().client.flush_on_signal);
     }
 
-    #[cfg(feature = "cli")]
-    #[test]
-    fn our_commands_keep_their_signals() {
-        let run = Config::from_url(URL).unwrap().for_program_output("sh").unwrap();
-
-        let mut command = Config::from_url(URL).unwrap();
-        command.for_command().unwrap();
-
-        for config in [run, command] {
-            let client = config.settings().unwrap().client;
-            assert!(client.is_flush_on_signal_set.0 && !client.flush_on_signal);
-        }
-    }
-
     #[cfg(feature = "http")]
     #[test]
     fn an_http_server_keeps_its_own_parameter_of_that_name() {

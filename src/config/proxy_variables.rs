@@ -11,15 +11,18 @@ use crate::outputs::transport::route::Route;
 /// The value of `proxy.url` that selects the variables.
 pub(super) const ENVIRONMENT: &str = "environment";
 
+/// The proxy that `HTTPS_PROXY` and `NO_PROXY` select.
 #[derive(Debug, Default, PartialEq)]
-pub(crate) struct ProxyVariables {
+pub struct ProxyVariables {
+    /// The proxy, and the hosts that are reached without it.
     pub route: Route,
     /// The `user:password` in the proxy's URL.
     pub login: Option<Secret>,
 }
 
 impl ProxyVariables {
-    pub(crate) fn read() -> Result<Self, ConfigError> {
+    /// Reads the variables of this process.
+    pub fn read() -> Result<Self, ConfigError> {
         let Some(url) = variable("HTTPS_PROXY") else { return Ok(Self::default()) };
         let exceptions = variable("NO_PROXY").unwrap_or_default();
         Self::parse(&url, &exceptions).ok_or_else(|| ConfigError::InvalidValue {

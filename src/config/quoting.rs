@@ -8,7 +8,7 @@ use crate::config::value::Confidential;
 pub(super) const SEPARATORS: [char; 5] = ['=', ':', ' ', '\t', '\n'];
 
 /// Hides a value that may include `user:password@`, or the name and value of a credential.
-pub(crate) fn value(text: &str) -> String {
+pub fn value(text: &str) -> String {
     let has_credential =
         text.rsplit_once(SEPARATORS).is_some_and(|(start, _)| is_credential(start));
     excerpt(if has_credential || text.contains('@') { Confidential::HIDDEN } else { text })

@@ -45,16 +45,11 @@ pub(super) fn add_destination(client: &mut BatchSettings, destination: &BatchSet
 
 #[cfg(test)]
 mod tests {
-    use crate::config::{ClientKind, Config};
+    use crate::config::Config;
 
     /// Returns for each destination whether it hides a password.
-    fn hides(url: &str, kinds: &[ClientKind<'_>]) -> Vec<bool> {
-        let mut config = Config::from_url(url).unwrap();
-        for kind in kinds {
-            config.adapt_to(*kind);
-        }
-
-        let settings = config.settings().unwrap();
+    fn hides(url: &str) -> Vec<bool> {
+        let settings = Config::from_url(url).unwrap().settings().unwrap();
         let rules = settings.all_destinations().map(|it| it.batch.redacted());
         rules.map(|names| names.is_some_and(|it| it.contains(b"password"))).collect()
     }
@@ -82,15 +77,8 @@ mod tests {
                 &[true, false],
             ),
         ] {
-            assert_eq!(hides(url, &[]), expected, "{url}");
+            assert_eq!(hides(url), expected, "{url}");
         }
-    }
-
-    #[test]
-    fn of_the_commands_only_run_gets_it_by_default() {
-        assert_eq!(hides("kafka://b/t", &[ClientKind::Run]), [true]);
-        assert_eq!(hides("kafka://b/t", &[ClientKind::Command]), [false]);
-        assert_eq!(hides("kafka://b/t?redact.detect=secrets", &[ClientKind::Command]), [true]);
     }
 
     #[test]

@@ -127,11 +127,11 @@ fn add_service_and_host(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::{ClientKind, writer_settings};
+    use crate::config::writer_settings;
 
     fn settings(url: &str, variables: &[(&str, &str)]) -> Settings {
         let mut config = Config::from_url(url).unwrap();
-        config.adapt_to(ClientKind::NodeSidecar { node: "web1" });
+        config.groups.client.behaviour.reported_host = Some("web1".to_owned());
         config.load_environment(variables.iter().copied()).unwrap();
         config.settings().unwrap()
     }
@@ -214,16 +214,6 @@ mod tests {
     }
 
     #[test]
-    fn a_sidecar_does_not_give_its_own_resource_to_the_records_of_others() {
-        let mut config = Config::from_url("kafka://b/t?name=agent").unwrap();
-        config.adapt_to(ClientKind::NodeSidecar { node: "web1" });
-        config.adapt_to(ClientKind::LocalInput);
-        config.load_environment([("OTEL_RESOURCE_ATTRIBUTES", "service.version=1.4")]).unwrap();
-
-        assert_eq!(attributes(&config.settings().unwrap()), "host.name=web1");
-    }
-
-    #[test]
     fn local_passthrough_documents_get_no_host_or_process_id_by_default() {
         for (url, expected) in [
             ("stdout://?format=json&passthrough=true", false),
@@ -232,21 +222,6 @@ mod tests {
             ("kafka://b/t?format=json&passthrough=true", true),
         ] {
             assert_eq!(settings(url, &[]).sends_types(), expected, "{url}");
-        }
-    }
-
-    #[test]
-    fn a_command_adds_only_what_it_knows_of_its_input() {
-        for (kind, options, expected) in [
-            (ClientKind::Command, "", ""),
-            (ClientKind::LocalInput, "", "host.name=web1"),
-            (ClientKind::NamedInput, "", "service.name=agent host.name=web1"),
-            (ClientKind::Command, "&record.origin=true", "service.name=agent host.name=web1"),
-        ] {
-            let mut config = Config::from_url(&format!("kafka://b/t?name=agent{options}")).unwrap();
-            config.adapt_to(ClientKind::NodeSidecar { node: "web1" });
-            config.adapt_to(kind);
-            assert_eq!(attributes(&config.settings().unwrap()), expected);
         }
     }
 

@@ -23,6 +23,7 @@ pub(crate) struct AcceptedSecrets {
     pub headers: LastAccepted<Vec<CustomHeader>>,
     pub proxy: LastAccepted<Option<Secret>>,
     /// The token for STS or a container's endpoint.
+    #[cfg(all(feature = "http", feature = "tls"))]
     pub aws_token: LastAccepted<Option<Secret>>,
     may_be_late: AtomicBool,
 }
@@ -85,6 +86,7 @@ impl<T: Clone + PartialEq> LastAccepted<T> {
 
 impl<T, E: fmt::Display> Current<T, E> {
     /// Extends the `cause` of a failed login with the reason why the value may be outdated.
+    #[cfg(feature = "http")]
     pub(crate) fn explain(&self, cause: String) -> String {
         match &self.failure {
             Some(failure) => format!("{cause}; {failure}"),

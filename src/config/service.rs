@@ -9,7 +9,7 @@ use crate::config::destination::{Adopter, Destination, StoredUrl};
 
 /// The destinations of a client.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Service {
+pub struct Service {
     /// The client's `name`.
     pub(crate) name: String,
     /// Whether the option `name` was given.
@@ -30,11 +30,11 @@ impl PartialEq for Service {
 
 /// One destination of a client.
 #[derive(Clone, Debug)]
-pub(crate) struct Member {
+pub struct Member {
     /// The name of its slots.
     pub(crate) name: String,
     pub(crate) adopter: Adopter,
-    pub(crate) url: StoredUrl,
+    pub url: StoredUrl,
     pub(crate) spool_dir: Option<PathBuf>,
 }
 
@@ -50,7 +50,7 @@ pub(crate) struct Left<'a> {
 
 impl Service {
     /// Returns the destination whose slots have this `name`.
-    pub(crate) fn member(&self, name: &str) -> Option<&Member> {
+    pub fn member(&self, name: &str) -> Option<&Member> {
         self.members.iter().find(|member| member.name == name)
     }
 

@@ -73,8 +73,7 @@ fn push(url: &mut String, option: &str, value: &str) {
 
 /// Parses a line that a [`StoredUrl`] has written. Returns `None` if it is malformed, or has an
 /// option that is never stored.
-#[cfg(feature = "cli")]
-pub(crate) fn parse(line: &str) -> Option<StoredUrl> {
+pub fn parse(line: &str) -> Option<StoredUrl> {
     let mut words = line.split(' ');
     let text = words.next()?.to_owned();
 
@@ -92,15 +91,13 @@ pub(crate) fn parse(line: &str) -> Option<StoredUrl> {
 }
 
 /// Returns the first option that `url` withholds and that `settings` do not have either.
-#[cfg(feature = "cli")]
-pub(crate) fn missing_option(url: &StoredUrl, settings: &Settings) -> Option<&'static str> {
+pub fn missing_option(url: &StoredUrl, settings: &Settings) -> Option<&'static str> {
     url.withheld.iter().copied().find(|option| !is_set(option, settings))
 }
 
 /// Returns the values that `settings` have for the HTTP options that `url` withholds, each as
 /// `NAME=VALUE`.
-#[cfg(feature = "cli")]
-pub(crate) fn withheld_values(url: &StoredUrl, settings: &Settings) -> Vec<String> {
+pub fn withheld_values(url: &StoredUrl, settings: &Settings) -> Vec<String> {
     let http = &settings.http;
     let values = [
         (PATH, http.request.path.as_deref()),
@@ -200,7 +197,6 @@ fn escape(text: &str) -> String {
 }
 
 #[cfg(test)]
-#[cfg(feature = "cli")]
 mod tests {
     use super::*;
     use crate::config::{Config, Destination};

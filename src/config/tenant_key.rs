@@ -38,7 +38,7 @@ pub(crate) struct TenantKey {
 
 /// What a slot stores of its key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct KeyHash {
+pub struct KeyHash {
     salt: u64,
     values: u32,
     paths: Option<u32>,
@@ -109,7 +109,7 @@ impl KeyHash {
     }
 
     /// Returns the text by which messages and `drain --key` name the key.
-    pub(crate) fn id(self) -> String {
+    pub fn id(self) -> String {
         format!("{:08x}", self.paths.unwrap_or(self.values))
     }
 }

@@ -32,8 +32,7 @@ pub(super) struct Url {
 }
 
 /// Returns the value of the option `name` in a valid URL.
-#[cfg(feature = "cli")]
-pub(crate) fn option_in_url(url: &str, name: &str) -> Option<String> {
+pub fn option_in_url(url: &str, name: &str) -> Option<String> {
     let parameters = parse(url).ok()?.parameters;
     parameters.into_iter().find(|(given, _)| given == name).map(|(_, value)| value)
 }
@@ -251,7 +250,7 @@ const URL_BYTES_MAX: usize = 64 << 10;
 
 /// Hides a text that should have been `NAME=VALUE`, except for a start that resembles an option's
 /// name. It may be the rest of the previous value.
-pub(crate) fn quote_pair(text: &str) -> String {
+pub fn quote_pair(text: &str) -> String {
     let start = text.trim().split(quoting::SEPARATORS).next().unwrap_or_default();
     match nearest(start, OPTIONS.iter().map(|spec| spec.name)) {
         Some(_) => quoting::name(text),

@@ -163,7 +163,7 @@ impl Value for u32 {
 /// The value of an option whose setter in the builder takes anything that can be printed.
 #[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Printable<T>(pub(crate) T);
+pub struct Printable<T>(pub T);
 
 impl<T: Value> Value for Printable<T> {
     fn parse(text: &str, kind: &Kind) -> Option<Self> {
@@ -266,13 +266,13 @@ pub(super) fn is_word(text: &str, word: &str) -> bool {
 
 /// Parses a size such as `1000000`, `64KiB` or `1.5 MB`. The unit is optional, and may be binary or
 /// decimal.
-pub(crate) fn parse_bytes(text: &str) -> Option<u64> {
+pub fn parse_bytes(text: &str) -> Option<u64> {
     scaled(text, &BYTE_UNITS)
 }
 
 /// Parses a duration such as `250us`, `5 ms`, `1.5s`, `1h30m`, `1d` or `2w`. Only `0` may omit the
 /// unit.
-pub(crate) fn parse_duration(text: &str) -> Option<Duration> {
+pub fn parse_duration(text: &str) -> Option<Duration> {
     if parse_number(text) == Some(0) {
         return Some(Duration::ZERO);
     }

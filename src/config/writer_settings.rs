@@ -70,7 +70,7 @@ pub(crate) fn service(line: &str) -> Option<String> {
 }
 
 /// Returns the program that has named the writer's service, if it had no `name`.
-pub(crate) fn program(line: &str) -> Option<String> {
+pub fn program(line: &str) -> Option<String> {
     pairs(line).find(|(name, _)| name == "program").map(|(_, program)| program)
 }
 

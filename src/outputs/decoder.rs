@@ -16,7 +16,7 @@ use crate::record::{Entry, alias, stored};
 const NANOS_PER_MILLI: u64 = 1_000_000;
 
 /// Reusable buffers for decoding records.
-pub(crate) struct Decoder {
+pub struct Decoder {
     fields: FieldsBuf,
     resource: FieldsBuf,
     /// The encoded headers that `resource` was decoded from. Consecutive records usually have the
@@ -107,7 +107,7 @@ impl Decoder {
     /// Decodes a stored record into its time, severity, message, attributes and resource. It may
     /// come from any logdrive version or another Kafka producer. Its key becomes the attribute
     /// `key`.
-    pub(crate) fn decode<'a>(&'a mut self, record: &RecordView<'a>) -> Entry<'a> {
+    pub fn decode<'a>(&'a mut self, record: &RecordView<'a>) -> Entry<'a> {
         self.section_headers = None;
         self.fields.clear();
         if let Some(key) = record.key {

@@ -76,7 +76,7 @@ pub(crate) fn random_id() -> Id {
 }
 
 /// Returns the instance and the record number in `text`, unless it is the ID of another producer.
-pub(crate) fn parse_id(text: &str) -> Option<(InstanceId, u64)> {
+pub fn parse_id(text: &str) -> Option<(InstanceId, u64)> {
     let mut bytes = [0; 24];
     URL_SAFE_NO_PAD.decode_slice(Id::try_from(text.as_bytes()).ok()?, &mut bytes).ok()?;
 

@@ -2,9 +2,7 @@
 
 use std::time::Duration;
 
-#[cfg(feature = "cli")]
-use crate::outputs::api::EmptyRequest;
-use crate::outputs::api::{HttpApi, Paths, REQUEST_BYTES_DEFAULT};
+use crate::outputs::api::{EmptyRequest, HttpApi, Paths, REQUEST_BYTES_DEFAULT};
 use crate::outputs::decoder::Decoder;
 use crate::outputs::documents::random_id;
 use crate::outputs::http::{self, Form, Part, Reply, Service};
@@ -48,7 +46,6 @@ pub(super) const API: HttpApi = HttpApi {
     aws_service: None,
     is_open_telemetry: false,
     may_flatten: false,
-    #[cfg(feature = "cli")]
     probe: EmptyRequest {
         describe: |_| "JSON lines".to_owned(),
         body: b"",

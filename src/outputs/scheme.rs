@@ -35,7 +35,7 @@ pub struct Scheme {
     /// `None` if the scheme does not support that suffix.
     pub dated: Option<(&'static str, &'static str)>,
     /// The server's API, if this is an HTTP output.
-    pub(crate) api: Option<&'static HttpApi>,
+    pub api: Option<&'static HttpApi>,
     /// Takes a client's options, and returns the factory that creates a session (the protocol
     /// state) for each of the client's connections.
     pub connect: fn(Options) -> Connect,

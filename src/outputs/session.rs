@@ -63,9 +63,11 @@ pub struct Options {
 /// The details of a newly established connection that are needed to create its `Session`.
 #[derive(Clone, Copy)]
 pub struct ConnectionInfo<'a> {
+    /// When it was established.
     pub now: Moment,
     /// The server's host name, from the URL, discovery or metadata.
     pub host: &'a str,
+    /// The server's port.
     pub port: u16,
     /// The SASL or HTTP credentials, if any are configured.
     pub credentials: Option<&'a Arc<Credentials>>,
@@ -366,6 +368,7 @@ pub struct Broken(pub String);
 
 /// An event that a session reports to the sender.
 #[derive(Debug)]
+#[allow(missing_docs, reason = "the variants describe their fields")]
 pub enum Event {
     /// The handshake is complete.
     Ready,
@@ -638,16 +641,20 @@ pub struct Broker {
 /// The metadata of a topic.
 #[derive(Debug)]
 pub struct Topic {
+    /// The topic's name.
     pub name: String,
     /// The topic ID, if the cluster reports one. It changes when the topic is recreated.
     pub id: Option<[u8; 16]>,
+    /// Whether it can be written.
     pub state: TopicState,
+    /// Its partitions.
     pub partitions: Vec<Partition>,
 }
 
 /// Whether a topic can be written.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum TopicState {
+    /// The topic takes records.
     Open,
     /// The topic is being created.
     Creating,

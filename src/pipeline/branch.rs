@@ -139,7 +139,6 @@ impl Prepared {
             orphan::keep_positions(&slot_dirs, &stores.adopt_options(&shared.settings));
             for source in &mut others {
                 source.count_in(&shared.counters);
-                #[cfg(feature = "cli")]
                 source.set_end_reporter(super::source::EndReporter::new(shared.clone()));
             }
             for source in &mut others {

@@ -31,13 +31,13 @@ use crate::sys::time::uptime;
 
 /// The name of the option that sets the log level. An entry with this key in the control file
 /// overrides that option.
-pub(crate) const LEVEL: &str = "level";
+pub const LEVEL: &str = "level";
 /// The name of the option that limits each call site's rate. An entry with this key in the control
 /// file overrides that option.
-pub(crate) const RATE_MAX: &str = "site.rate_max";
+pub const RATE_MAX: &str = "site.rate_max";
 /// An entry with this key in the control file asks running clients to deliver the records in their
 /// flight recorders.
-pub(crate) const DUMP: &str = "dump";
+pub const DUMP: &str = "dump";
 /// The maximum number of log messages about changed settings that may wait for room in the rings.
 /// One is logged whenever a command such as `logdrive level` changes a setting of the running
 /// client. The oldest is discarded first.

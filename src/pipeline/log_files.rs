@@ -13,6 +13,7 @@ use crate::outputs::local::{LocalTarget, OpenLock, OpenLog, Output, ReservedLog}
 use crate::pipeline::shared::context::DestinationContext;
 use crate::pipeline::shared::local_output::file_options;
 use crate::record::Severity;
+use crate::record::directives::DirectivesExt;
 use crate::sys::fs::file;
 use crate::sys::signal::signals;
 

@@ -33,7 +33,7 @@
 //! * `shared` has the state through which the threads communicate.
 //! * `losses` keeps losses and the ends of instances until they are reported.
 //!
-//! The pipeline may use every folder of `src/` except `client` and `tools`.
+//! The pipeline may use every folder of `src/` except `client` and `receiver`.
 
 use std::io;
 use std::path::PathBuf;
@@ -72,7 +72,7 @@ use crate::sys::signal::signals;
 
 mod assembly;
 mod backoff;
-mod batcher;
+pub(crate) mod batcher;
 mod branch;
 pub(crate) mod control;
 pub(crate) mod credentials;
@@ -83,11 +83,13 @@ mod log_files;
 mod losses;
 mod predecessor;
 mod preparation;
-mod recovery;
+pub(crate) mod recovery;
+#[cfg(feature = "receiver")]
 pub(crate) mod relay;
+#[cfg(feature = "receiver")]
 pub(crate) mod relay_warnings;
-mod sender;
-mod shared;
+pub(crate) mod sender;
+pub(crate) mod shared;
 pub(crate) mod stop;
 pub(crate) mod telemetry;
 mod threads;
@@ -99,21 +101,14 @@ pub(crate) use crate::pipeline::direct::{
 };
 use crate::pipeline::recovery::heir;
 pub(crate) use crate::pipeline::recovery::survey;
-#[cfg(feature = "cli")]
-pub(crate) use crate::pipeline::recovery::{discard, preview};
 pub use crate::pipeline::sender::Sequence;
-pub(crate) use crate::pipeline::sender::dead_letters::{
-    ACTIVE_SEGMENT, DEAD_LETTERS_DIR, REJECTED_HEADER,
-};
-pub(crate) use crate::pipeline::sender::{hosts, load_balancer};
-pub(crate) use crate::pipeline::shared::advice;
-pub(crate) use crate::pipeline::shared::prepare::{DISK_SPOOL_BYTES, Volume};
-#[cfg(all(test, feature = "receiver"))]
+pub(crate) use crate::pipeline::sender::load_balancer;
+#[cfg(test)]
 pub(crate) use crate::pipeline::threads::stepped::Stepped;
-pub(crate) use crate::ring::Refusal;
 
 /// The reason why a pipeline could not start. No threads or files are left behind.
 #[derive(Debug, Error)]
+#[cfg_attr(not(feature = "receiver"), expect(unreachable_pub, reason = "only a relay returns it"))]
 pub enum StartError {
     /// The slot could not be created.
     #[error(transparent)]
@@ -246,7 +241,7 @@ impl Pipeline {
     }
 
     /// Builds a pipeline for a simulation, which steps the threads of each destination itself.
-    #[cfg(all(test, feature = "receiver"))]
+    #[cfg(test)]
     pub(crate) fn stepped(settings: Arc<Settings>, clock: Clock) -> (Arc<Arena>, Vec<Stepped>) {
         let direct = DirectWriter::new(settings, clock);
         let pipeline = Self::build(&direct, clock, &[], StartOptions::new(Descriptors::Required))

@@ -43,9 +43,9 @@ use crate::primitives::ids::InstanceId;
 /// The most ends that a process or a slot holds. Beyond it, the oldest stay unknown.
 pub(crate) const UNTOLD_MAX: usize = 512;
 /// The longest time between two watermarks of a client that keeps up with its records.
-pub(crate) const WATERMARK_INTERVAL: Duration = Duration::from_secs(15);
+pub const WATERMARK_INTERVAL: Duration = Duration::from_secs(15);
 /// In `watermarks.topic`, the record header with the client's log topics, separated by commas.
-pub(crate) const TOPICS_HEADER: &[u8] = b"topics";
+pub const TOPICS_HEADER: &[u8] = b"topics";
 /// The size limit of the text.
 pub(crate) const TEXT_BYTES_MAX: usize = 1024;
 /// The size limit of the name and of the host.
@@ -55,7 +55,7 @@ const REASONS_MAX: usize = 16;
 /// The most servers that an end names.
 const SERVERS_MAX: usize = 8;
 /// The hash of a discovery source, whose servers are unknown.
-pub(crate) const DISCOVERED: u32 = 0;
+pub const DISCOVERED: u32 = 0;
 /// The highest count that is accepted, so that sums cannot overflow.
 const COUNT_MAX: u64 = 1 << 62;
 /// The field of refusals if there are none, and of an unknown time.
@@ -67,7 +67,7 @@ const KILL_PREFIX: &[u8] = b"pause:run:";
 
 /// How much is known. Of two markers, the later variant applies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum EndKind {
+pub enum EndKind {
     /// The instance exists: it runs, or its slot waits on its host.
     Open,
     /// Recovery has not found its rings, so there may have been further records.
@@ -93,8 +93,10 @@ impl EndKind {
 
 /// A marker: an end-of-run marker, a watermark, or the notice of a pause.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct End {
+pub struct End {
+    /// The instance that this is about.
     pub instance: InstanceId,
+    /// Whether the instance has ended, and how.
     pub kind: EndKind,
     /// The instance has used the record numbers below this one.
     pub records: u64,
@@ -116,7 +118,7 @@ pub(crate) struct End {
 
 impl End {
     /// Creates an end without records. `origin` is a name, a space and a host.
-    pub(crate) fn new(instance: InstanceId, kind: EndKind, origin: &str) -> Self {
+    pub fn new(instance: InstanceId, kind: EndKind, origin: &str) -> Self {
         let (name, host) = origin.split_once(' ').unwrap_or((origin, ""));
         Self {
             instance,
@@ -132,13 +134,13 @@ impl End {
         }
     }
 
-    pub(crate) fn is_watermark(&self) -> bool {
+    /// Returns whether the instance was still running.
+    pub fn is_watermark(&self) -> bool {
         self.kind == EndKind::Open && self.time_ms.is_some()
     }
 
     /// Turns a random ID into that of a pause.
-    #[cfg(feature = "cli")]
-    pub(crate) fn pause_id(mut random: InstanceId) -> InstanceId {
+    pub fn pause_id(mut random: InstanceId) -> InstanceId {
         random.0[..PAUSE_PREFIX.len()].copy_from_slice(PAUSE_PREFIX);
         random
     }
@@ -153,19 +155,19 @@ impl End {
         Self { first_ms: Some(from_ms), time_ms: Some(until_ms), ..pause }
     }
 
-    /// Returns whether it is a result of [`End::pause_for_kill`].
+    /// Returns whether it is a result of `End::pause_for_kill`.
     #[cfg(feature = "receiver")]
-    pub(crate) fn is_pause_for_kill(&self) -> bool {
+    pub fn is_pause_for_kill(&self) -> bool {
         self.instance.0.starts_with(KILL_PREFIX)
     }
 
     /// Returns whether it states or withdraws a pause, and so belongs to no run.
-    pub(crate) fn is_pause(&self) -> bool {
+    pub fn is_pause(&self) -> bool {
         self.instance.0.starts_with(PAUSE_PREFIX)
     }
 
     /// Raises the number of calls that were refused for `reason`.
-    pub(crate) fn set_refused(&mut self, reason: &str, total: u64) {
+    pub fn set_refused(&mut self, reason: &str, total: u64) {
         let total = total.min(COUNT_MAX);
         if let Some((_, known)) = self.refused.iter_mut().find(|(known, _)| known == reason) {
             *known = total.max(*known);
@@ -186,7 +188,7 @@ impl End {
     }
 
     /// Adds another marker of the same instance.
-    pub(crate) fn merge(&mut self, other: &Self) {
+    pub fn merge(&mut self, other: &Self) {
         // Only an exact end is sure to have the name and host of the instance's own process.
         if self.name.is_empty() || (other.kind == EndKind::Exact && !other.name.is_empty()) {
             self.name.clone_from(&other.name);
@@ -219,7 +221,7 @@ impl End {
     }
 
     /// Parses the text. Extra fields at its end are accepted, since later versions may add them.
-    pub(crate) fn parse(text: &str) -> Option<Self> {
+    pub fn parse(text: &str) -> Option<Self> {
         let is_plain = |byte: u8| byte == b' ' || byte.is_ascii_graphic();
         let (checksum, rest) = text.split_once(' ')?;
         if text.len() > TEXT_BYTES_MAX
@@ -299,7 +301,7 @@ impl fmt::Display for End {
 ///
 /// The upper half is the port. The lower half is a hash of the IP address, or 0 for a host name,
 /// which may stand for any address.
-pub(crate) fn server_hashes(places: &[String]) -> Vec<u32> {
+pub fn server_hashes(places: &[String]) -> Vec<u32> {
     let hash = |place: &String| {
         let port = place.rsplit_once(':').and_then(|(_, port)| port.parse::<u16>().ok());
         let Some(port) = port else { return DISCOVERED };
@@ -309,13 +311,6 @@ pub(crate) fn server_hashes(places: &[String]) -> Vec<u32> {
         u32::from(port) << 16 | u32::from(address)
     };
     places.iter().take(SERVERS_MAX).map(hash).collect()
-}
-
-/// Returns whether two of the [`server_hashes`] may be spellings of one address.
-#[cfg(feature = "cli")]
-pub(crate) fn may_be_same_server(one: u32, other: u32) -> bool {
-    let has_name = one as u16 == 0 || other as u16 == 0;
-    one == other || (has_name && one >> 16 == other >> 16)
 }
 
 /// Returns `text` as one field of visible ASCII characters.
@@ -332,22 +327,6 @@ mod tests {
 
     fn end(kind: EndKind, records: u64) -> End {
         End { records, ..End::new(INSTANCE, kind, "shop web1") }
-    }
-
-    #[test]
-    #[cfg(feature = "cli")]
-    fn servers_differ_only_by_their_ports_or_ip_addresses() {
-        for (one, other, expected) in [
-            ("127.0.0.1:1", "127.0.0.1:1", true),
-            ("127.0.0.1:1", "localhost:1", true),
-            ("logs:1", "[::1]:1", true),
-            ("logs:1", "logs.example:1", true),
-            ("logs:1", "logs:2", false),
-            ("127.0.0.1:1", "127.0.0.2:1", false),
-        ] {
-            let hashes = server_hashes(&[one.to_owned(), other.to_owned()]);
-            assert_eq!(may_be_same_server(hashes[0], hashes[1]), expected, "{one} {other}");
-        }
     }
 
     #[test]

@@ -8,11 +8,11 @@ use std::ops::Range;
 use crate::primitives::ids::InstanceId;
 
 /// Name of the header of a record that reports a loss.
-pub(crate) const HEADER_NAME: &str = "logdrive.loss";
+pub const HEADER_NAME: &str = "logdrive.loss";
 /// The length of a `logdrive.loss` header value with one range of records. It holds the first
 /// record's number (u64), the count (u64) and the cause (u32), all big-endian, then the instance
 /// ID.
-pub(crate) const HEADER_BYTES: usize = 36;
+pub const HEADER_BYTES: usize = 36;
 
 /// The length of each additional range in a `logdrive.loss` header value: the first record's number
 /// (u64) and the count (u64).
@@ -84,7 +84,7 @@ pub enum Cause {
 
 impl Cause {
     /// Returns the cause with this [`Cause::name`], if this version knows it.
-    pub(crate) fn from_name(name: &str) -> Option<Self> {
+    pub fn from_name(name: &str) -> Option<Self> {
         let mut causes = DropReason::ALL.map(Self::Dropped).into_iter().chain([Self::Damaged]);
         causes.find(|cause| cause.name() == name)
     }

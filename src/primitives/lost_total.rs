@@ -6,18 +6,17 @@ use crate::primitives::ids::InstanceId;
 use crate::primitives::loss::Cause;
 
 /// The name of the header. Its value is a [`LostTotal`] as text.
-pub(crate) const HEADER_NAME: &str = "logdrive.lost";
-/// The header that follows it in a sidecar's report of lost files. Its value is the total of their
-/// unread bytes as text, from which the number of records was estimated.
-#[cfg(feature = "receiver")]
-pub(crate) const FILE_BYTES_HEADER_NAME: &str = "logdrive.lost_bytes";
+pub const HEADER_NAME: &str = "logdrive.lost";
 
 /// How many records an instance has lost for one cause. The total is cumulative, so a duplicate
 /// report of it is harmless, and a later report makes up for a lost one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct LostTotal {
+pub struct LostTotal {
+    /// The instance that has lost the records.
     pub instance: InstanceId,
+    /// Why they were lost.
     pub cause: Cause,
+    /// The number of its records that were lost for this cause so far.
     pub total: u64,
     /// The lost records that no report lists by number are below this number. It is 0 if the
     /// reports list all of them.

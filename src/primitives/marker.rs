@@ -14,13 +14,17 @@ use crate::primitives::end::End;
 const PREFIX: &str = "logdrive: marker ";
 const UNKNOWN_TOPICS: &str = "*";
 
-pub(crate) struct Marker<'a> {
+/// An end or a watermark as the message of a record.
+pub struct Marker<'a> {
+    /// The topics of the instance, if they are known.
     pub topics: Option<&'a str>,
+    /// What is stated about the instance.
     pub end: End,
 }
 
 impl<'a> Marker<'a> {
-    pub(crate) fn parse(message: &'a str) -> Option<Self> {
+    /// Parses what [`fmt::Display`] writes.
+    pub fn parse(message: &'a str) -> Option<Self> {
         let (topics, end) = message.strip_prefix(PREFIX)?.split_once(' ')?;
         let topics = (topics != UNKNOWN_TOPICS).then_some(topics);
         Some(Self { topics, end: End::parse(end)? })

@@ -5,10 +5,11 @@ use std::ops::Range;
 
 /// Maps the start of each range to its end. No two ranges touch.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct RangeSet(BTreeMap<u64, u64>);
+pub struct RangeSet(BTreeMap<u64, u64>);
 
 impl RangeSet {
-    pub(crate) fn insert(&mut self, mut range: Range<u64>) {
+    /// Adds the numbers in `range`.
+    pub fn insert(&mut self, mut range: Range<u64>) {
         if range.is_empty() {
             return;
         }
@@ -59,7 +60,7 @@ impl RangeSet {
     }
 
     /// Returns the parts of `ranges` that are not in the set.
-    pub(crate) fn outside(&self, ranges: Vec<Range<u64>>) -> Vec<Range<u64>> {
+    pub fn outside(&self, ranges: Vec<Range<u64>>) -> Vec<Range<u64>> {
         if self.is_empty() {
             return ranges;
         }
@@ -80,6 +81,7 @@ impl RangeSet {
         free
     }
 
+    #[cfg(feature = "receiver")]
     pub(crate) fn contains(&self, number: u64) -> bool {
         self.0.range(..=number).next_back().is_some_and(|(_, end)| number < *end)
     }
@@ -109,7 +111,8 @@ impl RangeSet {
         self.0.is_empty()
     }
 
-    pub(crate) fn range_count(&self) -> usize {
+    /// Returns the number of separate ranges.
+    pub fn range_count(&self) -> usize {
         self.0.len()
     }
 

@@ -10,7 +10,7 @@ use crate::primitives::loss::{Cause, HEADER_BYTES, Loss};
 
 /// The name of the header of a record that reports refused log calls. Its value is a [`Refused`] as
 /// text.
-pub(crate) const HEADER_NAME: &str = "logdrive.refused";
+pub const HEADER_NAME: &str = "logdrive.refused";
 /// The cause in the `logdrive.loss` header of a record that reports refused log calls. Its code
 /// belongs to no real cause of loss.
 const CAUSE: Cause = Cause::Unknown(17);
@@ -19,16 +19,19 @@ const REASON_BYTES_MAX: usize = 64;
 /// How many log calls an instance has refused for one reason. The total is cumulative, so a
 /// duplicate report of it is harmless, and a later report makes up for a lost one.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Refused {
+pub struct Refused {
+    /// The instance whose log calls were refused.
     pub instance: InstanceId,
+    /// The name of the reason.
     pub reason: String,
+    /// The number of its calls that were refused for this reason so far.
     pub total: u64,
 }
 
 impl Refused {
     /// Parses a `logdrive.refused` header value: `INSTANCE REASON TOTAL`. Unknown reasons and extra
     /// fields at the end are accepted, since later versions may add them.
-    pub(crate) fn parse(value: &[u8]) -> Option<Self> {
+    pub fn parse(value: &[u8]) -> Option<Self> {
         let mut fields = str::from_utf8(value).ok()?.split(' ');
         let instance = InstanceId::parse(fields.next()?)?;
         let reason = fields.next()?;

@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 
 /// Returns `text` as one word of a shell command, without control characters.
-pub(crate) fn quoted(text: &str) -> String {
+pub fn quoted(text: &str) -> String {
     let is_plain = |it: char| it.is_ascii_alphanumeric() || "-_./:,+=@%".contains(it);
     if !text.is_empty() && text.chars().all(is_plain) {
         return text.to_owned();
@@ -25,7 +25,7 @@ pub(crate) fn quoted(text: &str) -> String {
 }
 
 /// Returns a flag with its value. A value that begins with a hyphen would be taken for a flag.
-pub(crate) fn flag(name: &str, value: &str) -> String {
+pub fn flag(name: &str, value: &str) -> String {
     let separator = if value.starts_with('-') { '=' } else { ' ' };
     format!("{name}{separator}{}", quoted(value))
 }

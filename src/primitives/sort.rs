@@ -53,7 +53,7 @@ fn swaps(count: usize, compare: &dyn Fn(usize, usize) -> Ordering) -> Vec<(usize
 }
 
 /// Returns the `items` in groups with the same `key`, in the order of their first appearance.
-pub(crate) fn groups<T: Copy, K: Eq>(mut items: Vec<T>, key: impl Fn(T) -> K) -> Vec<Vec<T>> {
+pub fn groups<T: Copy, K: Eq>(mut items: Vec<T>, key: impl Fn(T) -> K) -> Vec<Vec<T>> {
     let mut groups = Vec::new();
     while let Some(&first) = items.first() {
         groups.push(items.extract_if(.., |item| key(*item) == key(first)).collect());

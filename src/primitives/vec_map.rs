@@ -10,7 +10,7 @@ use crate::primitives::sort;
 
 /// A map whose methods behave like those of `BTreeMap`.
 #[derive(Clone, PartialEq, Eq)]
-pub(crate) struct VecMap<K, V>(Vec<(K, V)>);
+pub struct VecMap<K, V>(Vec<(K, V)>);
 
 impl<K, V> VecMap<K, V> {
     pub(crate) const fn new() -> Self {
@@ -66,7 +66,7 @@ impl<K: Ord, V> VecMap<K, V> {
         self.search(key).is_ok()
     }
 
-    pub(crate) fn get<Q: Ord + ?Sized>(&self, key: &Q) -> Option<&V>
+    pub fn get<Q: Ord + ?Sized>(&self, key: &Q) -> Option<&V>
     where
         K: Borrow<Q>,
     {

@@ -108,7 +108,7 @@ impl RuntimeZone {
 }
 
 /// Returns the process's time zone. As in the C library, a system without a usable one has UTC.
-pub(crate) fn local() -> TimeZone {
+pub fn local() -> TimeZone {
     // jiff caches the system's zone for minutes, but frameworks such as Django set `TZ` while they
     // start.
     let named = match std::env::var("TZ") {

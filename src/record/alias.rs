@@ -5,12 +5,16 @@ use crate::record::value::{Fields, Kind, Value};
 /// The meaning of an attribute that outputs recognize by its name, such as `service.name`. It
 /// decides which field of the output the attribute goes to, and with which type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Role {
+pub enum Role {
     /// The attribute names the logger, which OpenTelemetry calls the instrumentation scope.
     Scope,
+    /// The name of the service.
     Service,
+    /// The name of the host.
     Host,
+    /// The ID of the trace.
     TraceId,
+    /// The ID of the span.
     SpanId,
     /// The attribute, such as `thread.name`, only needs to be written as a string.
     String,
@@ -22,8 +26,9 @@ pub(crate) enum Role {
 /// A well-known attribute that clients, bindings or tracing libraries add, with its OpenTelemetry
 /// name, its ECS name and its aliases.
 #[derive(Debug)]
-pub(crate) struct Known {
-    pub(crate) role: Role,
+pub struct Known {
+    /// What the attribute means.
+    pub role: Role,
     pub(crate) otel: &'static str,
     pub(crate) ecs: &'static str,
     aliases: &'static [&'static str],
@@ -31,13 +36,13 @@ pub(crate) struct Known {
 
 impl Known {
     /// Returns all names of the attribute.
-    pub(crate) fn names(&self) -> impl Iterator<Item = &'static str> {
+    pub fn names(&self) -> impl Iterator<Item = &'static str> {
         [self.otel, self.ecs].into_iter().chain(self.aliases.iter().copied())
     }
 
     /// Returns whether the attribute can have this name. Tracing libraries spell their IDs in many
     /// ways, so in those names, case and punctuation do not matter.
-    pub(crate) fn has_name(&self, name: &[u8]) -> bool {
+    pub fn has_name(&self, name: &[u8]) -> bool {
         match self.role {
             Role::TraceId | Role::SpanId => is_id_among(name, self.aliases),
             _ => self.names().any(|own| own.as_bytes() == name),
@@ -46,8 +51,7 @@ impl Known {
 
     /// Returns the names that an application may have given to the attribute, and which no format
     /// writes.
-    #[cfg(feature = "cli")]
-    pub(crate) fn given_names(&self) -> impl Iterator<Item = &'static str> {
+    pub fn given_names(&self) -> impl Iterator<Item = &'static str> {
         self.aliases.iter().copied()
     }
 }
@@ -55,7 +59,8 @@ impl Known {
 /// Whether a source that knows a record's host or service passes it as `host.name` or
 /// `service.name`, which outputs recognize, or under the short name that a line of text shows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum FullNames {
+pub enum FullNames {
+    /// The output shows only the short name.
     Never,
     /// The output keeps names as they are, and its consumers may know either.
     Beside,
@@ -63,11 +68,10 @@ pub(crate) enum FullNames {
     Instead,
 }
 
-#[cfg(feature = "cli")]
 impl FullNames {
     /// Returns the names under which to pass a source's attribute `name`. `has` says whether the
     /// record has another attribute of some name.
-    pub(crate) fn of(self, name: &str, has: impl Fn(&str) -> bool) -> impl Iterator<Item = &str> {
+    pub fn of(self, name: &str, has: impl Fn(&str) -> bool) -> impl Iterator<Item = &str> {
         let full = match name {
             "host" => Some(crate::primitives::names::HOST_NAME),
             "service" => Some(crate::primitives::names::SERVICE_NAME),
@@ -86,7 +90,8 @@ const AMBIGUOUS: [&[u8]; 3] = [b"target", b"service", b"host"];
 const TRACE_ID: Known = known(Role::TraceId, "trace_id", "trace.id", &["traceId", "otelTraceID"]);
 const SPAN_ID: Known = known(Role::SpanId, "span_id", "span.id", &["spanId", "otelSpanID"]);
 
-pub(crate) const KNOWN: &[Known] = &[
+/// All attributes that have a known meaning.
+pub const KNOWN: &[Known] = &[
     known(Role::Scope, "otel.scope.name", "log.logger", &["logger", "target"]),
     known(Role::Service, "service.name", "service.name", &["service"]),
     known(Role::Host, "host.name", "host.name", &["host"]),
@@ -149,7 +154,7 @@ pub(crate) fn meanings(fields: Fields<'_>, accepts_ambiguous: bool) -> Vec<Optio
 /// Looks up a standard attribute, such as the service name, by its OpenTelemetry name, its ECS
 /// name, or an alternative name such as `traceId`. The names `target`, `service` and `host` often
 /// mean something else, so they match only if `accepts_ambiguous` is set.
-pub(crate) fn resolve(name: &[u8], accepts_ambiguous: bool) -> Option<&'static Known> {
+pub fn resolve(name: &[u8], accepts_ambiguous: bool) -> Option<&'static Known> {
     if !accepts_ambiguous && AMBIGUOUS.contains(&name) {
         return None;
     }

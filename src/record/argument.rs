@@ -101,7 +101,6 @@ impl<'a> Argument<'a> {
     /// `sends_types` says whether the output supports typed attributes. If it does not, numbers and
     /// booleans become strings. The `C_DOUBLES` bit in `flags` then selects `1.0` instead of `1`
     /// for a floating-point number.
-    #[doc(hidden)]
     #[inline]
     pub fn write_field(self, name: &str, sends_types: bool, flags: u8, out: &mut FieldsBuf) {
         if let Argument::Other(value) = self {

@@ -122,49 +122,65 @@ impl<'a> Origin<'a> {
     }
 }
 
+/// What the bindings and the command need of [`Directives`], beyond its public API.
 #[doc(hidden)]
-impl Directives {
+pub trait DirectivesExt {
+    /// Iterates over the rules, such as `db=debug`. Yields the logger, module or path that each
+    /// rule names, and the lowest severity that it enables.
+    fn rules(&self) -> impl ExactSizeIterator<Item = (&str, Threshold)>;
+
     /// The level of records that no rule matches, if one was given. It is FATAL for `off`.
-    pub fn default_level(&self) -> Option<Severity> {
+    fn default_level(&self) -> Option<Severity>;
+
+    /// The threshold of records that no rule matches, if one was given.
+    fn default_threshold(&self) -> Option<Threshold>;
+
+    /// Whether there is neither a default level nor a rule.
+    fn is_empty(&self) -> bool;
+
+    /// The most verbose threshold among the rules that name source files or directories.
+    fn lowest_of_paths(&self) -> Option<Threshold>;
+
+    /// The most verbose threshold among the rules and the default.
+    fn lowest(&self) -> Option<Threshold>;
+}
+
+impl DirectivesExt for Directives {
+    fn rules(&self) -> impl ExactSizeIterator<Item = (&str, Threshold)> {
+        self.rules.iter().map(|(selector, threshold)| (selector.as_str(), *threshold))
+    }
+
+    fn default_level(&self) -> Option<Severity> {
         Some(Severity::from_number(self.default?.0).unwrap_or(Severity::Fatal))
     }
 
-    /// The threshold of records that no rule matches, if one was given.
-    pub fn default_threshold(&self) -> Option<Threshold> {
+    fn default_threshold(&self) -> Option<Threshold> {
         self.default
     }
 
-    /// Whether there is neither a default level nor a rule.
-    pub fn is_empty(&self) -> bool {
+    fn is_empty(&self) -> bool {
         self.default.is_none() && self.rules.is_empty()
     }
 
+    fn lowest_of_paths(&self) -> Option<Threshold> {
+        self.rules().filter(|(selector, _)| is_path(selector)).map(|(_, threshold)| threshold).min()
+    }
+
+    fn lowest(&self) -> Option<Threshold> {
+        self.rules().map(|(_, threshold)| threshold).chain(self.default).min()
+    }
+}
+
+impl Directives {
     /// Returns these directives with another default level.
     #[must_use]
     pub(crate) fn with_default(self, default: Option<Threshold>) -> Self {
         Self { default, ..self }
     }
 
-    /// Sets the default level. Rules for individual loggers, modules and paths, such as `db=debug`,
-    /// are unchanged.
-    pub fn set_default_level(&mut self, level: Severity) {
-        self.default = Some(level.into());
-    }
-
     /// Returns a copy that has the same rules but no default level.
     pub(crate) fn without_default(&self) -> Self {
         Self { default: None, rules: self.rules.clone() }
-    }
-
-    /// Iterates over the rules, such as `db=debug`. Yields the logger, module or path that each
-    /// rule names, and the lowest severity that it enables.
-    pub fn rules(&self) -> impl ExactSizeIterator<Item = (&str, Threshold)> {
-        self.rules.iter().map(|(selector, threshold)| (selector.as_str(), *threshold))
-    }
-
-    /// The most verbose threshold among the rules that name source files or directories.
-    pub fn lowest_of_paths(&self) -> Option<Threshold> {
-        self.rules().filter(|(selector, _)| is_path(selector)).map(|(_, threshold)| threshold).min()
     }
 
     /// Returns a bit for each rule that matches `origin`, in the order of [`Directives::rules`].
@@ -179,17 +195,13 @@ impl Directives {
     /// A rule that names a file is the most specific. It is followed by a file pattern with `*`, a
     /// directory, a logger and a module. Among rules of the same kind, the longer name wins. This
     /// does not allocate.
-    pub fn threshold(&self, origin: Origin<'_>) -> Option<Threshold> {
+    pub(crate) fn threshold(&self, origin: Origin<'_>) -> Option<Threshold> {
         most_specific(&mut self.rules(), origin).or(self.default)
     }
 
-    /// The most verbose threshold among the rules and the default.
-    pub fn lowest(&self) -> Option<Threshold> {
-        self.rules().map(|(_, threshold)| threshold).chain(self.default).min()
-    }
-
     /// The least verbose threshold among the rules and the default.
-    pub fn highest(&self) -> Option<Threshold> {
+    #[cfg(any(test, fuzzing))]
+    pub(crate) fn highest(&self) -> Option<Threshold> {
         self.rules().map(|(_, threshold)| threshold).chain(self.default).max()
     }
 
@@ -210,7 +222,7 @@ impl Directives {
 
     /// Returns the directives that are in effect during the temporary change `overrides`.
     #[must_use]
-    pub fn overridden_by(&self, overrides: &Self) -> Self {
+    pub(crate) fn overridden_by(&self, overrides: &Self) -> Self {
         let mut merged = self.clone();
         merged.default = overrides.default.or(self.default);
 

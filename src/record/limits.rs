@@ -43,7 +43,7 @@ impl fmt::Display for Rate {
 
 /// Rate limits, such as `100/s,audit=off,src/db.rs:12=1/m`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Limits {
+pub struct Limits {
     default: Option<Rate>,
     /// Whether the default also applies to records without a call site, by their logger. Only an
     /// operator's does, because such records may come from unrelated statements.
@@ -74,7 +74,8 @@ impl Rule {
 }
 
 impl Limits {
-    pub(crate) fn parse(text: &str) -> Option<Self> {
+    /// Parses the value of `site.rate_max`.
+    pub fn parse(text: &str) -> Option<Self> {
         let mut limits = Self::default();
         for part in text.split(',').map(str::trim).filter(|part| !part.is_empty()) {
             let Some((selector, rate)) = part.split_once('=') else {
@@ -127,8 +128,7 @@ impl Limits {
     }
 
     /// Iterates over the selectors of the rules.
-    #[cfg(feature = "cli")]
-    pub(crate) fn selectors(&self) -> impl Iterator<Item = &str> {
+    pub fn selectors(&self) -> impl Iterator<Item = &str> {
         self.rules.iter().map(|rule| rule.selector.as_str())
     }
 

@@ -12,7 +12,7 @@ use crate::primitives::names::is_reserved;
 /// produce may have no severity, and attributes without a value.
 ///
 /// Control characters and invalid UTF-8 are escaped. Ambiguous names and values are quoted.
-pub(crate) fn append<'a>(
+pub fn append<'a>(
     out: &mut String,
     time: UtcMillis,
     severity: Option<&[u8]>,
@@ -127,8 +127,9 @@ fn all_bytes(bytes: &[u8], is_match: impl Fn(u8) -> bool) -> bool {
     }
 }
 
+/// Returns `text` without the line break at its end.
 #[inline]
-pub(crate) fn without_line_ending(text: &[u8]) -> &[u8] {
+pub fn without_line_ending(text: &[u8]) -> &[u8] {
     let text = text.strip_suffix(b"\n").unwrap_or(text);
     text.strip_suffix(b"\r").unwrap_or(text)
 }
@@ -149,7 +150,7 @@ pub(crate) fn append_attributes<'a>(
 }
 
 /// Escapes `text` so that it can neither start a line nor control a terminal.
-pub(crate) fn plain(text: &[u8]) -> String {
+pub fn plain(text: &[u8]) -> String {
     let mut out = String::new();
     escape(&mut out, text, controls_terminal);
     out
@@ -197,7 +198,7 @@ fn escape(out: &mut String, text: &[u8], is_escaped: impl Fn(char) -> bool) {
 /// Returns whether `character` could alter a terminal's display and so must be escaped. That
 /// applies to control characters, Unicode's line and paragraph separators, and the characters that
 /// override the text direction.
-pub(crate) fn controls_terminal(character: char) -> bool {
+pub fn controls_terminal(character: char) -> bool {
     character.is_control() || matches!(character, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }
 

@@ -12,10 +12,10 @@ const PIECE_BYTES_MAX: usize = 32;
 /// The maximum precision that [`round_fixed`] supports.
 pub(super) const FIXED_PRECISION_MAX: usize = 9;
 
-/// A growable byte buffer that allocates only beyond [`SHORT_BYTES`]. If an allocation fails, the
+/// A growable byte buffer that allocates only beyond `SHORT_BYTES`. If an allocation fails, the
 /// appended bytes are dropped instead of aborting the process, and `is_whole` returns `false`.
 #[derive(Debug)]
-pub(crate) struct Text {
+pub struct Text {
     short: [u8; SHORT_BYTES],
     used: usize,
     /// Holds the whole text once it has outgrown `short`.
@@ -46,8 +46,9 @@ impl Text {
         self.long.truncate(bytes);
     }
 
+    /// Returns the text so far.
     #[inline]
-    pub(crate) fn as_bytes(&self) -> &[u8] {
+    pub fn as_bytes(&self) -> &[u8] {
         if self.long.is_empty() { &self.short[..self.used] } else { &self.long }
     }
 

@@ -58,7 +58,7 @@ impl LossAdvice<'_> {
 }
 
 /// Returns the cause of a loss, and what to do about it.
-pub(crate) fn for_loss(reason: LossReason) -> &'static str {
+pub fn for_loss(reason: LossReason) -> &'static str {
     match reason {
         LossReason::Dropped(DropReason::Rejected | DropReason::TooLarge) => {
             "the destination rejected them; see `logdrive spool --dead-letters`"
@@ -92,7 +92,7 @@ pub(super) fn describe_refusals(reason: &str, count: u64) -> String {
 }
 
 /// Returns the cause of a refusal, and what to do about it.
-pub(crate) fn for_refusal(reason: &str) -> &'static str {
+pub fn for_refusal(reason: &str) -> &'static str {
     match Refusal::ALL.into_iter().find(|refusal| refusal.name() == reason) {
         Some(Refusal::RingFull) => {
             "the ring buffers are full; raise ring.bytes_max or set ring.full=block"

@@ -17,12 +17,14 @@ const CAUSE_BYTES_MAX: usize = 256;
 
 /// A topic or partition whose records cannot be delivered, although others may be.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct BlockedQueue {
+pub struct BlockedQueue {
+    /// The queue's topic.
     pub topic: String,
     /// `None` if the whole topic is blocked, or if the output has no partitions.
     pub partition: Option<i32>,
     /// Such as "the topic does not exist". Never contains secrets.
     pub cause: String,
+    /// How long it has been blocked.
     pub blocked_for: Duration,
     /// Whether it waits only for the response of a leader that is still connected.
     pub is_slow_leader: bool,
@@ -42,12 +44,15 @@ impl fmt::Display for BlockedQueue {
 /// The statistics and blocked queues that the sender publishes. The queues are not part of
 /// [`SenderStats`], because adding a field to that public struct would be a breaking change.
 #[derive(Debug)]
-pub(crate) struct SenderSnapshot {
+pub struct SenderSnapshot {
+    /// The public statistics.
     pub stats: SenderStats,
+    /// The outcomes of records.
     pub counts: SenderCounts,
     /// All blocked queues, in any order. Only the [`BLOCKED_QUEUES_MAX`] that have been blocked
     /// longest are reported.
     pub blocked: Vec<BlockedQueue>,
+    /// The state of the servers, and the lag.
     pub delivery: Delivery,
     /// When the snapshot was taken. The lag and each queue's `blocked_for` are measured up to this
     /// time.

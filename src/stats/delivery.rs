@@ -9,7 +9,7 @@ use crate::stats::losses::Losses;
 
 /// The health of one server, best first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Condition {
+pub enum Condition {
     /// The server is connected, and nothing fails.
     Up,
     /// The client has no need for a connection to the server, as beyond `lanes.max`, and knows of
@@ -28,7 +28,7 @@ pub(crate) enum Condition {
 
 impl Condition {
     /// The stable name in statistics files and JSON output.
-    pub(crate) const fn name(self) -> &'static str {
+    pub const fn name(self) -> &'static str {
         match self {
             Self::Up => "up",
             Self::Idle => "idle",
@@ -39,8 +39,7 @@ impl Condition {
     }
 
     /// The opposite of [`Condition::name`].
-    #[cfg(feature = "cli")]
-    pub(crate) fn parse(name: &str) -> Option<Self> {
+    pub fn parse(name: &str) -> Option<Self> {
         let all = [Self::Up, Self::Idle, Self::Degraded, Self::Down, Self::Removed];
         all.into_iter().find(|condition| condition.name() == name)
     }
@@ -48,7 +47,7 @@ impl Condition {
 
 /// What kind of event a [`ServerFailure`] describes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum FailureCause {
+pub enum FailureCause {
     /// The server could not be reached, or the connection has failed.
     Connection,
     /// The server has answered a topic's request with an error.
@@ -62,7 +61,7 @@ pub(crate) enum FailureCause {
 
 /// The latest failure of one server.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct ServerFailure {
+pub struct ServerFailure {
     pub address: String,
     pub cause: FailureCause,
     pub message: String,
@@ -77,7 +76,7 @@ impl fmt::Display for ServerFailure {
 /// What the sender publishes beside [`SenderStats`](crate::stats::SenderStats), to which no field
 /// can be added.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Delivery {
+pub struct Delivery {
     /// The condition of each server, by its address in the statistics.
     pub servers: BTreeMap<String, Condition>,
     /// The servers whose latest failure is not one of the connection.
@@ -95,7 +94,7 @@ pub(crate) struct Delivery {
 
 impl Delivery {
     /// Returns the first server whose latest failure has this `cause`.
-    pub(crate) fn failure(&self, cause: FailureCause) -> Option<&ServerFailure> {
+    pub fn failure(&self, cause: FailureCause) -> Option<&ServerFailure> {
         self.failures.iter().find(|failure| failure.cause == cause)
     }
 
@@ -106,13 +105,13 @@ impl Delivery {
         texts.reduce(|all, next| format!("{all}, {next}"))
     }
 
-    pub(crate) fn web_page_warning(&self) -> Option<String> {
+    pub fn web_page_warning(&self) -> Option<String> {
         let ServerFailure { address, message, .. } = self.failure(FailureCause::WebPage)?;
         Some(format!("{address}, {message}"))
     }
 
     /// Returns when the oldest pending record entered the spool in Unix milliseconds, or 0.
-    pub(crate) fn waiting_since_ms(&self, now_ms: u64) -> u64 {
+    pub fn waiting_since_ms(&self, now_ms: u64) -> u64 {
         self.lag.map_or(0, |lag| now_ms.saturating_sub(lag.as_millis() as u64))
     }
 }

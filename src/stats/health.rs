@@ -45,7 +45,7 @@ const STALL: Duration = Duration::from_secs(15);
 const LOSS_WINDOW: Duration = Duration::from_secs(300);
 /// The percentage of its quota at which a spool is reported as full. From there on, the policies
 /// that never drop accepted records admit only WARN and above.
-pub(crate) const FULL_PERCENT: u128 = 90;
+pub const FULL_PERCENT: u128 = 90;
 
 /// The input of a health check.
 pub(crate) struct Observation<'a> {
@@ -318,7 +318,8 @@ fn with_error(risk: &str, error: &str) -> String {
     format!("{risk}: {error}")
 }
 
-pub(crate) fn records(count: u64) -> String {
+/// Returns `1 record` or `2 records`.
+pub fn records(count: u64) -> String {
     format!("{count} record{}", if count == 1 { "" } else { "s" })
 }
 

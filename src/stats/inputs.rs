@@ -7,17 +7,17 @@ use crate::sys::sync::mutex::Mutex;
 
 /// The numbers of records that a sidecar's sources refused or dropped, by reason.
 #[derive(Debug, Default)]
-pub(crate) struct InputCounters {
+pub struct InputCounters {
     refused: Mutex<BTreeMap<&'static str, u64>>,
     dropped: Mutex<BTreeMap<&'static str, u64>>,
 }
 
 impl InputCounters {
-    pub(crate) fn add_refused(&self, reason: &'static str) {
+    pub fn add_refused(&self, reason: &'static str) {
         *self.refused.lock().entry(reason).or_default() += 1;
     }
 
-    pub(crate) fn add_dropped(&self, reason: &'static str, count: u64) {
+    pub fn add_dropped(&self, reason: &'static str, count: u64) {
         *self.dropped.lock().entry(reason).or_default() += count;
     }
 

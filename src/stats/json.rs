@@ -16,7 +16,7 @@ pub(super) fn object(members: &[(&'static str, StatValue<'_>)]) -> String {
 }
 
 /// Returns `problems` as a JSON array of objects.
-pub(crate) fn problems_to_json(problems: &[Problem]) -> String {
+pub fn problems_to_json(problems: &[Problem]) -> String {
     let mut out = vec![b'['];
     for (index, Problem { kind, message, delay, queue }) in problems.iter().enumerate() {
         if index > 0 {
@@ -41,7 +41,7 @@ pub(crate) fn problems_to_json(problems: &[Problem]) -> String {
 }
 
 /// Returns `losses` as a JSON object with the counts by reason for each scope.
-pub(crate) fn losses_to_json(losses: &Losses) -> String {
+pub fn losses_to_json(losses: &Losses) -> String {
     let scopes = Scope::ALL.into_iter().map(|scope| (scope.name(), scope));
     let mut out = Vec::new();
     write_members(&mut out, scopes, |out, scope| {

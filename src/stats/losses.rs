@@ -11,17 +11,19 @@ use crate::stats::{SenderStats, Snapshot, add_count};
 
 /// Whose records were lost.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Scope {
+pub enum Scope {
+    /// The current run.
     ThisRun,
     /// An earlier run, whose spool this one has recovered.
     EarlierRun,
 }
 
 impl Scope {
-    pub(crate) const ALL: [Self; 2] = [Self::ThisRun, Self::EarlierRun];
+    /// Every scope.
+    pub const ALL: [Self; 2] = [Self::ThisRun, Self::EarlierRun];
 
     /// The stable name in statistics files, summaries and metrics.
-    pub(crate) const fn name(self) -> &'static str {
+    pub const fn name(self) -> &'static str {
         match self {
             Self::ThisRun => "this_run",
             Self::EarlierRun => "earlier_run",
@@ -31,7 +33,8 @@ impl Scope {
 
 /// Why records were lost.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum LossReason {
+pub enum LossReason {
+    /// They were given up.
     Dropped(DropReason),
     /// Their files were corrupt or missing.
     Damaged,
@@ -44,13 +47,14 @@ pub(crate) enum LossReason {
 }
 
 impl LossReason {
-    pub(crate) fn all() -> impl Iterator<Item = Self> {
+    /// Returns every reason.
+    pub fn all() -> impl Iterator<Item = Self> {
         let others = [Self::Damaged, Self::AtClose, Self::RingTruncated, Self::Unknown];
         DropReason::ALL.into_iter().map(Self::Dropped).chain(others)
     }
 
     /// The stable name in statistics files, warnings and metrics.
-    pub(crate) const fn name(self) -> &'static str {
+    pub const fn name(self) -> &'static str {
         match self {
             Self::Dropped(reason) => reason.name(),
             Self::Damaged => "damaged",
@@ -61,12 +65,12 @@ impl LossReason {
     }
 
     /// The opposite of [`LossReason::name`].
-    pub(crate) fn parse(name: &str) -> Self {
+    pub fn parse(name: &str) -> Self {
         Self::all().find(|reason| reason.name() == name).unwrap_or(Self::Unknown)
     }
 
     /// Whether the destination has turned the records down, which makes them dead letters.
-    pub(crate) fn is_rejection(self) -> bool {
+    pub fn is_rejection(self) -> bool {
         matches!(self, Self::Dropped(DropReason::Rejected | DropReason::TooLarge))
     }
 }
@@ -83,7 +87,7 @@ impl From<Cause> for LossReason {
 
 /// The key of a count in [`Losses`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct LossKind {
+pub struct LossKind {
     pub scope: Scope,
     pub reason: LossReason,
 }
@@ -101,16 +105,16 @@ impl fmt::Display for LossKind {
 
 /// Numbers of lost records by scope and reason. No record is in two of them, and none is zero.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Losses(VecMap<LossKind, u64>);
+pub struct Losses(VecMap<LossKind, u64>);
 
 impl Losses {
     /// Returns the losses in `stats`. A snapshot has no reasons for those of earlier runs.
-    pub(crate) fn of(stats: &Snapshot) -> Self {
+    pub fn of(stats: &Snapshot) -> Self {
         Self::with_reasons(stats, &Self::default())
     }
 
     /// Like [`Losses::of`], given the losses of `earlier` runs as the sender has counted them.
-    pub(crate) fn with_reasons(stats: &Snapshot, earlier: &Self) -> Self {
+    pub fn with_reasons(stats: &Snapshot, earlier: &Self) -> Self {
         let mut losses = Self::of_sender(&stats.sender, earlier);
         losses.add(Scope::ThisRun, LossReason::AtClose, stats.lost_at_close);
         losses.set_truncations(stats.arena_is_lost.into());
@@ -129,31 +133,34 @@ impl Losses {
         losses
     }
 
-    pub(crate) fn add(&mut self, scope: Scope, reason: LossReason, records: u64) {
+    /// Counts further lost records.
+    pub fn add(&mut self, scope: Scope, reason: LossReason, records: u64) {
         if records > 0 {
             let count = self.0.get_or_insert_default(LossKind { scope, reason });
             *count = count.saturating_add(records);
         }
     }
 
-    pub(crate) fn merge(&mut self, other: &Self) {
+    /// Adds the counts of `other`.
+    pub fn merge(&mut self, other: &Self) {
         for (kind, records) in other.iter() {
             self.add(kind.scope, kind.reason, records);
         }
     }
 
     /// Sets how many truncations of the ring file have cost an unknown number of records.
-    pub(crate) fn set_truncations(&mut self, count: u64) {
+    pub fn set_truncations(&mut self, count: u64) {
         self.0.remove(&LossKind { scope: Scope::ThisRun, reason: LossReason::RingTruncated });
         self.add(Scope::ThisRun, LossReason::RingTruncated, count);
     }
 
     /// Returns the counts, those of this run first.
-    pub(crate) fn iter(&self) -> impl Iterator<Item = (LossKind, u64)> {
+    pub fn iter(&self) -> impl Iterator<Item = (LossKind, u64)> {
         self.0.iter().map(|(kind, records)| (*kind, *records))
     }
 
-    pub(crate) fn total(&self) -> u64 {
+    /// Returns the number of all lost records.
+    pub fn total(&self) -> u64 {
         self.sum(|_| true)
     }
 
@@ -162,21 +169,23 @@ impl Losses {
     }
 
     /// Returns how many of the records in [`Snapshot::accepted`] are lost.
-    pub(crate) fn among_accepted(&self) -> u64 {
+    pub fn among_accepted(&self) -> u64 {
         self.sum(|kind| kind.scope == Scope::ThisRun && kind.reason != LossReason::RingTruncated)
     }
 
-    pub(crate) fn get(&self, scope: Scope, reason: LossReason) -> u64 {
+    /// Returns the number of records that `scope` has lost for `reason`.
+    pub fn get(&self, scope: Scope, reason: LossReason) -> u64 {
         self.sum(|kind| kind == LossKind { scope, reason })
     }
 
-    pub(crate) fn for_reason(&self, reason: LossReason) -> u64 {
+    /// Returns the number of records that any run has lost for `reason`.
+    pub fn for_reason(&self, reason: LossReason) -> u64 {
         self.sum(|kind| kind.reason == reason)
     }
 
     /// Like [`Losses::for_reason`], for the merged losses of a service's runs. What one run has
     /// lost at its close counts once, although the next run finds it missing too.
-    pub(crate) fn across_runs(&self, reason: LossReason) -> u64 {
+    pub fn across_runs(&self, reason: LossReason) -> u64 {
         if reason != LossReason::AtClose {
             return self.for_reason(reason);
         }
@@ -186,13 +195,13 @@ impl Losses {
 
     /// Returns how many of the lost records can be replayed from dead letters. `unsaved` is
     /// [`Snapshot::dead_letters_lost`].
-    pub(crate) fn dead_letters(&self, unsaved: u64) -> u64 {
+    pub fn dead_letters(&self, unsaved: u64) -> u64 {
         self.sum(|kind| kind.reason.is_rejection()).saturating_sub(unsaved)
     }
 
     /// Returns the released list of dropped records: this run's by reason, and one entry for all
     /// losses of earlier runs.
-    pub(crate) fn dropped(&self) -> Vec<(&'static str, u64)> {
+    pub fn dropped(&self) -> Vec<(&'static str, u64)> {
         let mut counts = Vec::new();
         for (LossKind { scope, reason }, records) in self.iter() {
             match (scope, reason) {
@@ -213,7 +222,7 @@ impl Losses {
 }
 
 /// Returns how many records have left the backlog, whether they were sent or lost.
-pub(crate) fn sent_or_lost(sender: &SenderStats) -> u64 {
+pub fn sent_or_lost(sender: &SenderStats) -> u64 {
     let sent = sender.delivered + sender.adopted_delivered + sender.unconfirmed;
     sent + Losses::of_sender(sender, &Losses::default()).total()
 }

@@ -47,8 +47,9 @@ enum Subject {
     Degraded,
 }
 
+/// Turns a client's health into warnings, and remembers which it has issued.
 #[derive(Default)]
-pub(crate) struct Monitor {
+pub struct Monitor {
     /// What follows the number of waiting records in a warning.
     risk: &'static str,
     /// For each subject: when the last warning was issued, and the value of its counter then.
@@ -68,7 +69,7 @@ struct WarnedTopic {
 
 impl Monitor {
     /// `risk` says what would erase the waiting records, and may be empty.
-    pub(crate) fn new(risk: &'static str) -> Self {
+    pub fn new(risk: &'static str) -> Self {
         Self { risk, ..Self::default() }
     }
 
@@ -180,7 +181,7 @@ impl Monitor {
 
     /// Returns the due warnings about delayed or degraded delivery, and about topics that have
     /// resumed.
-    pub(crate) fn check_delivery(&mut self, health: &Health, now: Moment) -> Vec<Warning> {
+    pub fn check_delivery(&mut self, health: &Health, now: Moment) -> Vec<Warning> {
         let stored = health.stats.sender.stored;
         let is_lasting = |problem: &&Problem| {
             stored > 0 && (problem.kind == ProblemKind::Offline || problem.delay >= Some(DELAY_MIN))

@@ -6,7 +6,7 @@ use crate::stats::blocked::BlockedQueue;
 
 /// The category of a [`Problem`], most serious first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum ProblemKind {
+pub enum ProblemKind {
     /// The process no longer updates its statistics. Only other processes can see this.
     Silent,
     /// No server is reachable.
@@ -35,7 +35,8 @@ pub(crate) enum ProblemKind {
 }
 
 impl ProblemKind {
-    pub(crate) const ALL: [Self; 12] = [
+    /// Every kind.
+    pub const ALL: [Self; 12] = [
         Self::Silent,
         Self::Offline,
         Self::Full,
@@ -51,7 +52,7 @@ impl ProblemKind {
     ];
 
     /// The stable name in statistics files, JSON output and metrics.
-    pub(crate) const fn name(self) -> &'static str {
+    pub const fn name(self) -> &'static str {
         match self {
             Self::Exited => "exited",
             Self::Silent => "silent",
@@ -71,7 +72,8 @@ impl ProblemKind {
 
 /// A fault that affects delivery or durability.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Problem {
+pub struct Problem {
+    /// What is wrong.
     pub kind: ProblemKind,
     /// The cause, and the fix if one is known. May contain a server's text.
     pub message: String,
@@ -82,7 +84,8 @@ pub(crate) struct Problem {
 }
 
 impl Problem {
-    pub(crate) fn new(kind: ProblemKind, message: impl Into<String>) -> Self {
+    /// Creates a problem with its description.
+    pub fn new(kind: ProblemKind, message: impl Into<String>) -> Self {
         Self { kind, message: message.into(), delay: None, queue: None }
     }
 
@@ -90,14 +93,15 @@ impl Problem {
         Self { delay: Some(delay), ..Self::new(kind, message) }
     }
 
-    pub(crate) fn blocked(queue: &BlockedQueue) -> Self {
+    /// Describes a queue that cannot be delivered.
+    pub fn blocked(queue: &BlockedQueue) -> Self {
         let message = format!("{queue}: {}", queue.cause);
         let problem = Self::delaying(ProblemKind::Blocked, message, queue.blocked_for);
         Self { queue: Some(queue.clone()), ..problem }
     }
 
     /// Returns the message with its consequence, for output that does not show the kind.
-    pub(crate) fn sentence(&self) -> String {
+    pub fn sentence(&self) -> String {
         let Self { kind, message, delay, .. } = self;
         match (kind, delay) {
             (ProblemKind::Offline, _) => format!("destination unreachable: {message}"),

@@ -11,7 +11,7 @@ use super::{SenderStats, Snapshot};
 
 /// What the sender publishes with its [`SenderStats`], so that they fit the batcher's counts.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct SenderCounts {
+pub struct SenderCounts {
     /// The number of the client's own records that the statistics cover, in any state.
     pub covered: u64,
     /// Refusal reports that were dropped or damaged. They are included in `covered`, although the

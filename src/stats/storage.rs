@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 /// The causes that the messages about crash safety give. Each is empty if it is unknown.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct StorageErrors {
+pub struct StorageErrors {
     /// The directory of the spools.
     pub spool_root: PathBuf,
     /// Why the spool has last fallen back to private memory.

@@ -233,7 +233,6 @@ fn direct_calls_truncate_unless_the_option_is_off() {
     assert_eq!((record.topic.as_str(), record.attribute("truncated")), ("orders", Some("true")));
 }
 
-#[cfg(feature = "log")]
 #[test]
 fn adapters_truncate_by_default() {
     let client = Client::for_tests().unwrap();

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::sync::mpsc;
 use std::time::Duration;
 
-use logdrive::internals::client::ClientExt;
+use logdrive::internals::bindings::client::ClientExt;
 use logdrive::{Client, Code, Config, Severity, WarningKind};
 
 use crate::support::test_env::{self, TestEnv};

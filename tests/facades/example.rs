@@ -22,7 +22,7 @@ fn request(address: &str, head: &str) -> String {
 fn each_request_of_the_example_server_arrives_with_its_span() {
     let env = TestEnv::new();
     let receiver = ReceiverProcess::start(&env.receiver_dir(0), &[]);
-    let mut server = Command::new(artifact("examples/httpd"))
+    let mut server = Command::new(artifact("examples/httpd-under-test"))
         .args([&env.url(&[receiver.address], ""), "0"])
         .stdout(Stdio::piped())
         .spawn()

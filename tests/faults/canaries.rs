@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use logdrive::internals::sys::faults::Canary;
+use logdrive::internals::testing::sys::faults::Canary;
 
 use crate::host;
 use crate::row::Row;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use logdrive::Client;
-use logdrive::internals::sys::faults::Point;
+use logdrive::internals::testing::sys::faults::Point;
 
 use crate::delivered::Delivered;
 use crate::file_output;

@@ -5,7 +5,7 @@ use std::os::unix::process::ExitStatusExt;
 use std::process::{Child, Command, Stdio};
 
 use logdrive::Client;
-use logdrive::internals::sys::faults::Point;
+use logdrive::internals::testing::sys::faults::Point;
 
 use crate::row::Row;
 use crate::support::counters::SharedCounters;

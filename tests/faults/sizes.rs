@@ -10,7 +10,7 @@ use std::ops::RangeInclusive;
 use std::os::unix::process::ExitStatusExt;
 use std::path::PathBuf;
 
-use logdrive::internals::sys::faults::Point;
+use logdrive::internals::testing::sys::faults::Point;
 use logdrive::receiver::{Options, Receiver};
 use logdrive::{Client, Code, Config, Severity};
 

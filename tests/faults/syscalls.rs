@@ -13,7 +13,7 @@ use crate::support::oracle::OutcomeCounts;
 use crate::support::random::Random;
 use crate::support::scale::scaled;
 use crate::support::test_env::TestEnv;
-use crate::support::{ReceiverProcess, reserved_address, timing, wait};
+use crate::support::{REPOSITORY, ReceiverProcess, reserved_address, timing, wait};
 
 const OPTIONS: &str = "name=application&spool.full=block&ring.full=block&ring.bytes_max=4MiB&codec=none\
     &poll.idle=5ms";
@@ -47,7 +47,7 @@ pub fn interceptor() -> &'static str {
 /// Compiles the C file `name` in this folder, and returns the path of its library.
 pub fn compile_preload(name: &str) -> String {
     let library = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("{name}.so"));
-    let source = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("tests/faults/{name}.c"));
+    let source = Path::new(REPOSITORY).join(format!("tests/faults/{name}.c"));
     // Other test processes may have the library loaded, so it is replaced atomically.
     let partial = library.with_extension(std::process::id().to_string());
     let mut compiler = Command::new("cc");

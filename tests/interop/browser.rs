@@ -27,7 +27,7 @@ fn browser_renders_the_page_without_external_resources() {
     let profile = format!("--user-data-dir={}", env.file("browser").display());
     let mut browser = Command::new("chromium");
     browser.args(["--headless", "--disable-gpu", "--disable-quic", "--no-first-run", &profile]);
-    if logdrive::internals::sys::file::effective_user() == 0 {
+    if logdrive::internals::testing::sys::file::effective_user() == 0 {
         browser.arg("--no-sandbox");
     }
     let url = format!("http://{listen}/");

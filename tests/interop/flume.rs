@@ -12,7 +12,7 @@ use crate::kafka::peers::{LONG_SESSION, Peer};
 use crate::support::peers::peer_dir;
 use crate::support::process::Running;
 use crate::support::test_env::{TestEnv, run};
-use crate::support::{ReceiverProcess, reserved_address, wait};
+use crate::support::{REPOSITORY, ReceiverProcess, reserved_address, wait};
 
 const EVENTS: u32 = 1_000;
 const LOG: &str = "flume.log";
@@ -23,7 +23,7 @@ fn event(number: u32) -> String {
 
 /// Starts an example with the test's directory and `server`, and with further `settings`.
 fn agent(env: &TestEnv, example: &str, server: &str, settings: &str) -> Running {
-    let examples = Path::new(env!("CARGO_MANIFEST_DIR")).join("examples/integrations/flume");
+    let examples = Path::new(REPOSITORY).join("examples/integrations/flume");
     let text = fs::read_to_string(examples.join(example)).unwrap();
     let text = text.replace("/var/lib/flume", env.disk().to_str().unwrap());
     let text = text.replace("broker:9092", server).replace("logs1:9092", server);

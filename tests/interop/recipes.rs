@@ -8,7 +8,7 @@ use logdrive::{Client, Severity};
 use serde_json::Value;
 
 use crate::support::test_env::{TestEnv, verify_status};
-use crate::support::wait;
+use crate::support::{REPOSITORY, wait};
 
 pub const MANUAL: &str = include_str!("../../docs/stores.md");
 /// How each query for `verify` ends.
@@ -119,6 +119,6 @@ pub fn shell(script: &str) -> Output {
     let path = format!("{}:{}", binaries.display(), std::env::var("PATH").unwrap());
 
     let mut shell = Command::new("bash");
-    shell.args(["-e", "-o", "pipefail", "-c", script]).current_dir(env!("CARGO_MANIFEST_DIR"));
+    shell.args(["-e", "-o", "pipefail", "-c", script]).current_dir(REPOSITORY);
     shell.env("PATH", path).env("no_proxy", "*").output().unwrap()
 }

@@ -9,7 +9,7 @@ use crate::namespace::{Namespace, Peer, host_port, receiver};
 use crate::producer::{Producer, check};
 use crate::support::peers::peer_dir;
 use crate::support::test_env::{TestEnv, bytes_below, cat_lines, verify};
-use crate::support::{ReceiverProcess, timing, wait};
+use crate::support::{REPOSITORY, ReceiverProcess, timing, wait};
 
 const PRODUCERS: u64 = 4;
 /// The last receiver joins later.
@@ -195,7 +195,7 @@ fn timed_rebinding_behind_haproxy_gives_equal_shares_after_each_change() {
 fn run_example(arguments: &[&str]) -> String {
     let (env, namespace) = (TestEnv::new(), Namespace::new());
     peer_dir("haproxy");
-    let example = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/integrations/haproxy/run.py");
+    let example = &format!("{REPOSITORY}/examples/integrations/haproxy/run.py");
     let plot = env.file("plot.svg");
     let output = namespace
         .command("python3")

@@ -10,7 +10,7 @@ use std::process::Command;
 use crate::namespace::{Namespace, Peer, host_port, receiver};
 use crate::support::peers::{peer_dir, scripts_dir};
 use crate::support::test_env::{TestEnv, run};
-use crate::support::wait;
+use crate::support::{REPOSITORY, wait};
 
 const SCRIBE_PORT: u16 = 1463;
 const BRIDGE_PORT: u16 = 8463;
@@ -22,7 +22,7 @@ struct Site {
 }
 
 fn example(name: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("examples/integrations/scribe").join(name)
+    Path::new(REPOSITORY).join("examples/integrations/scribe").join(name)
 }
 
 fn peer_file(name: &str) -> PathBuf {

@@ -9,7 +9,7 @@ use std::process::{Child, Command, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use logdrive::internals::client::AdapterApi;
+use logdrive::internals::bindings::client::AdapterApi;
 use logdrive::{Client, Severity};
 
 use crate::support::process::{fork, signal, status_of, wait_for};

@@ -7,7 +7,7 @@ use std::os::unix::fs::{MetadataExt, PermissionsExt, chown, lchown, symlink};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
-use logdrive::internals::sys::file::create_private_directory;
+use logdrive::internals::testing::sys::file::create_private_directory;
 use tempfile::TempDir;
 
 use crate::support::listeners::Metrics;

@@ -3,7 +3,7 @@
 use std::io::Write;
 use std::os::unix::fs::PermissionsExt;
 
-use logdrive::internals::outputs::kafka::wire::{ApiKey, RequestHeader, Writer, evidence};
+use logdrive::internals::testing::outputs::kafka::wire::{ApiKey, RequestHeader, Writer, evidence};
 
 use crate::path_string;
 use crate::support::test_env::TestEnv;

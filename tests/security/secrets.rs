@@ -5,7 +5,7 @@ use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
-use logdrive::internals::config::settings_of;
+use logdrive::internals::bindings::config::settings_of;
 use logdrive::{Client, Config, Severity};
 
 use crate::line;

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use logdrive::internals::client::{ClientExt, Start};
+use logdrive::internals::bindings::client::{ClientExt, Start};
 use logdrive::{Client, Config, Severity};
 
 use crate::support::certificates::{self, Authority};

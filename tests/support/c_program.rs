@@ -4,6 +4,7 @@ use std::env::consts::DLL_SUFFIX;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use crate::support::REPOSITORY;
 use crate::support::build::artifact;
 
 /// The name by which programs load the library. It is the same in every release.
@@ -11,7 +12,7 @@ const SONAME: &str =
     if cfg!(target_vendor = "apple") { "liblogdrive.0.1.dylib" } else { "liblogdrive.so.0.1" };
 
 fn root() -> &'static Path {
-    Path::new(env!("CARGO_MANIFEST_DIR"))
+    Path::new(REPOSITORY)
 }
 
 /// Returns the path of the shared library.

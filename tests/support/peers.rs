@@ -1,11 +1,12 @@
 //! Locates the third-party software that `make setup` installs. Tests never install anything.
 
+use crate::support::REPOSITORY;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 /// Fails the test unless the peer `name` is installed. Returns the directory of all peers.
 pub fn peer_dir(name: &str) -> PathBuf {
-    let default = Path::new(env!("CARGO_MANIFEST_DIR")).join("target/peers");
+    let default = Path::new(REPOSITORY).join("target/peers");
     let dir = std::env::var_os("PEERS_DIR").map_or(default, PathBuf::from);
     assert!(
         dir.join(name).join(".installed").exists(),
@@ -37,11 +38,11 @@ pub fn spark_submit(script: &str) -> Command {
     command.env("PATH", path).env("SPARK_LOCAL_IP", "127.0.0.1");
     command.args(["--master", "local[2]", "--jars", &jars.join(",")]);
     command.args(["--conf", "spark.ui.enabled=false", "--conf", "spark.sql.shuffle.partitions=2"]);
-    command.arg(Path::new(env!("CARGO_MANIFEST_DIR")).join(script));
+    command.arg(Path::new(REPOSITORY).join(script));
     command
 }
 
 /// The directory of the scripts that drive the peers.
 pub fn scripts_dir() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/peers")
+    Path::new(REPOSITORY).join("tests/peers")
 }

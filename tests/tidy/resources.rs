@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use super::text::{has_word, is_test_module};
-use super::{Source, collect};
+use super::{COMMAND, Source, collect};
 
 const THREAD_PREFIX: &str = "\"logdrive-";
 
@@ -85,7 +85,7 @@ const FILES: &[(&str, &[&str])] = &[
     ("pipeline/shared/prepare.rs", &["the arena"]),
     ("storage/segments/compress.rs", &["a compressed segment"]),
     ("storage/segments/deleted.rs", &["the list of a receiver's deleted records"]),
-    ("storage/segments/ends.rs", &["the ends or watermarks that a receiver has stored"]),
+    ("storage/segments/ends/writer.rs", &["the ends or watermarks that a receiver has stored"]),
     (
         "storage/segments/segment.rs",
         &["a segment", "its marker of future timestamps", "its marker of a failed sync"],
@@ -108,15 +108,14 @@ const FILES: &[(&str, &[&str])] = &[
     ("storage/spool/relocate.rs", &["the copy of a segment that is not safely on disk"]),
     ("storage/spool/store.rs", &["a spool's segment"]),
     ("sys/fs/allocate.rs", &["a preallocated or sparse file, for its caller"]),
-    ("sys/fs/directory.rs", &["the control file, for commands"]),
     ("sys/fs/file_lock.rs", &["a lock file, for its caller"]),
     ("sys/fs/lock.rs", &["a slot's lock"]),
     ("sys/fs/owner.rs", &["the trial file that shows a volume's forced owner"]),
     ("sys/os/linux.rs", &["the memory file of the level filters"]),
 ];
 
-/// Calls `check` with each source file of the SDK, which is the library without its tools. Parsing
-/// is slow, so files that have none of `words` are skipped.
+/// Calls `check` with each source file of the SDK, apart from the receiver's. Parsing is slow, so
+/// files that have none of `words` are skipped.
 fn for_each_source(words: &[&str], mut check: impl FnMut(&Source<'_>)) {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let mut sources = Vec::new();
@@ -124,7 +123,8 @@ fn for_each_source(words: &[&str], mut check: impl FnMut(&Source<'_>)) {
     for (path, text) in sources.iter().filter(|(_, text)| words.iter().any(|it| text.contains(it)))
     {
         let source = Source::new(path, text);
-        if source.ships() && !path.starts_with("src/tools/") && !path.ends_with("_tests.rs") {
+        let is_of_client = !path.starts_with(COMMAND) && !path.starts_with("src/receiver/");
+        if source.ships() && is_of_client && !path.ends_with("_tests.rs") {
             check(&source);
         }
     }

@@ -20,15 +20,17 @@ fn dependencies() {
         "spool may not use record",
     );
     found("src/ring/a.rs", "//! a\nlet b = crate::pipeline::run();", "ring may not use pipeline");
-    found("src/ring/a.rs", "//! a\nuse crate::{sys::{a, b},\n tools};", "ring may not use tools");
-    found("src/ring/a.rs", "//! a\nuse super::super::tools;", "ring may not use tools");
-    clean("src/ring/a.rs", "//! a\nuse crate::{sys::{a, tools}, record};\nuse super::config;");
+    found("src/ring/a.rs", "//! a\nuse crate::{sys::{a, b},\n client};", "ring may not use client");
+    found("src/ring/a.rs", "//! a\nuse super::super::client;", "ring may not use client");
+    clean("src/ring/a.rs", "//! a\nuse crate::{sys::{a, client}, record};\nuse super::config;");
     found("src/ring/a.rs", "//! a\n($crate::stats::add)", "ring may not use stats");
     found("src/outputs/a.rs", "//! a\nuse crate::outputs::local::A;", "not use outputs/local");
     found("src/outputs/a.rs", "//! a\nuse super::transport::A;", "not use outputs/transport");
     found("src/outputs/transport/a.rs", "//! a\nuse crate::outputs::http;", "not use outputs");
-    found("src/tools/cli/a.rs", "//! a\nuse crate::storage::{slots, spool};", "use storage/spool");
+    found("src/receiver/a.rs", "//! a\nuse crate::storage::{slots, spool};", "use storage/spool");
     clean("src/outputs/transport/a.rs", "//! a\nuse crate::outputs::transport::tls;");
+    found("src/cli/inspect/a.rs", "//! a\nuse crate::sidecar::A;", "inspect may not use sidecar");
+    clean("src/cli/sidecar/a.rs", "//! a\nuse crate::{inspect, sys};");
     found("src/novel/a.rs", "//! a", "not in LAYERS");
     clean("src/storage/spool/a.rs", "//! crate::ring\nuse crate::sys::Map;\nuse super::frame::F;");
     clean("src/storage/spool/a.rs", "//! a\nlet a = \"crate::ring\"; // crate::ring");
@@ -136,4 +138,13 @@ fn heads_and_versions() {
     let problem = version_problem("version = \"0.2.0\"", "# Changes\n\n## 0.1.0 (x)\n");
     assert!(problem.is_some_and(|text| text.contains("0.2.0")));
     assert_eq!(version_problem("version = \"0.1.0\"", "## 0.1.0 (unreleased)"), None);
+}
+
+#[test]
+fn hidden_methods() {
+    let method = "//! a\nstruct A;\nimpl A {\n    #[doc(hidden)]\n    pub fn b() {}\n}";
+    found("src/client/a.rs", method, "a hidden method");
+    found("src/client/a.rs", "//! a\nstruct A;\n#[doc(hidden)]\nimpl A {\n}", "a hidden method");
+    clean("src/client/to_value.rs", method);
+    clean("src/client/a.rs", "//! a\n#[doc(hidden)]\npub struct A;");
 }

@@ -4,8 +4,8 @@ use std::ffi::c_char;
 
 use logdrive_bindings::client::timeout_from_ms;
 use logdrive_bindings::guard;
-use logdrive_core::internals::client::{ClientExt, Start, exit};
-use logdrive_core::internals::sys::signal_stack;
+use logdrive_core::internals::bindings::client::{ClientExt, Start, exit};
+use logdrive_core::internals::bindings::sys::signal_stack;
 use logdrive_core::{Client, Code, Config, Error};
 
 use crate::arguments::TextBuffer;

@@ -6,7 +6,7 @@
 use std::ffi::{CStr, c_char};
 
 use logdrive_bindings::guard;
-use logdrive_core::internals::record::site::Kind;
+use logdrive_core::internals::bindings::record::site::Kind;
 use logdrive_core::{Code, Severity};
 
 /// The header's release, for `#if`: major * 1000000 + minor * 1000 + patch, so 1.2.3 is 1002003.

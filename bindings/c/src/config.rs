@@ -4,7 +4,7 @@ use std::ffi::{OsStr, c_char};
 use std::os::unix::ffi::OsStrExt;
 
 use logdrive_bindings::guard;
-use logdrive_core::internals::sys::sanitizers;
+use logdrive_core::internals::bindings::sys::sanitizers;
 use logdrive_core::{Config, Error};
 
 use crate::arguments::TextBuffer;

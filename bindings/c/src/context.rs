@@ -3,7 +3,8 @@
 use std::ffi::c_char;
 
 use logdrive_bindings::guard;
-use logdrive_core::{Code, Context, Scope};
+use logdrive_core::internals::bindings::context;
+use logdrive_core::{Code, Context};
 
 use crate::arguments;
 use crate::attributes::{Attribute, Passed};
@@ -59,7 +60,7 @@ pub unsafe extern "C" fn logdrive_logger_with(
             arguments::store(child, handles::root_of(parent))?;
             let fields = Passed::members(attributes, count as u64).to_fields()?;
             let addition = Addition::Fields { bytes: fields.fields().as_bytes().len() };
-            let context = Context::from_fields(fields.fields());
+            let context = context::from_fields(fields.fields());
             arguments::store(child, handles::add_child(parent, addition, &|it| it.with(&context))?)
         }
     })
@@ -77,7 +78,7 @@ pub unsafe extern "C" fn logdrive_logger_with_scope(
 ) -> i32 {
     guard::blocking(|| {
         let context = Context::current();
-        let addition = Addition::Fields { bytes: context.encoded_bytes() };
+        let addition = Addition::Fields { bytes: context::encoded_bytes(&context) };
         // SAFETY: promised by the caller.
         unsafe {
             arguments::store(child, handles::root_of(parent))?;
@@ -115,7 +116,7 @@ pub unsafe extern "C" fn logdrive_scope_enter(
         unsafe {
             arguments::store(scope, 0)?;
             let fields = Passed::members(attributes, count as u64).to_fields()?;
-            arguments::store(scope, enter(&Context::from_fields(fields.fields()))?)
+            arguments::store(scope, enter(&context::from_fields(fields.fields()))?)
         }
     })
 }
@@ -148,11 +149,11 @@ pub unsafe extern "C" fn logdrive_scope_enter_trace(
 #[unsafe(no_mangle)]
 pub extern "C" fn logdrive_scope_exit(scope: u64) -> i32 {
     guard::code(|| {
-        let has_ended = scope == 0 || Scope::exit(scope);
+        let has_ended = scope == 0 || context::exit(scope);
         if has_ended { Ok(()) } else { Err(Code::InvalidArgument) }
     })
 }
 
 fn enter(context: &Context) -> Result<u64, Code> {
-    context.enter().into_token().ok_or(Code::Reentrant)
+    context::into_token(context.enter()).ok_or(Code::Reentrant)
 }

@@ -4,8 +4,8 @@ use std::ffi::{CStr, c_char};
 use std::mem::MaybeUninit;
 
 use logdrive_bindings::guard;
-use logdrive_core::internals::client::AdapterApi;
-use logdrive_core::internals::record::site::{Dialect, Location};
+use logdrive_core::internals::bindings::client::AdapterApi;
+use logdrive_core::internals::bindings::record::site::{Dialect, Location};
 use logdrive_core::statement::Argument;
 use logdrive_core::{Code, Logger, Severity};
 

@@ -12,11 +12,11 @@ use std::time::Duration;
 
 use logdrive_bindings::guard;
 use logdrive_core::config::Directives;
-use logdrive_core::internals::client::levels::{Framework, Reach};
-use logdrive_core::internals::client::{AdapterApi, level_rules};
-use logdrive_core::internals::record::directives::{Origin, Threshold};
-use logdrive_core::internals::sys::atomic_arc::AtomicArc;
-use logdrive_core::internals::sys::sanitizers;
+use logdrive_core::internals::bindings::client::levels::{Framework, Reach};
+use logdrive_core::internals::bindings::client::{AdapterApi, level_rules};
+use logdrive_core::internals::bindings::record::directives::{DirectivesExt, Origin, Threshold};
+use logdrive_core::internals::bindings::sys::atomic_arc::AtomicArc;
+use logdrive_core::internals::bindings::sys::sanitizers;
 use logdrive_core::{Code, Logger};
 use once_cell::race::OnceBox;
 

@@ -13,11 +13,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use logdrive_bindings::recent;
-use logdrive_core::internals::client::site::Handle;
-use logdrive_core::internals::client::{AdapterApi, ClientExt, SharedHandle};
-use logdrive_core::internals::ring::abandoned;
-use logdrive_core::internals::sys::atomic_arc::AtomicArc;
-use logdrive_core::internals::sys::{cancel, sanitizers, signal_stack, signals};
+use logdrive_core::internals::bindings::client::site::Handle;
+use logdrive_core::internals::bindings::client::{AdapterApi, ClientExt, SharedHandle};
+use logdrive_core::internals::bindings::ring::abandoned;
+use logdrive_core::internals::bindings::sys::atomic_arc::AtomicArc;
+use logdrive_core::internals::bindings::sys::{cancel, sanitizers, signal_stack, signals};
 use logdrive_core::{Client, Code, Config, Logger, Severity};
 
 use crate::children::Addition;
@@ -443,7 +443,7 @@ mod tests {
         let shared: *const ConfigHandle = std::ptr::without_provenance(shared);
         change_config(shared, |config| config.set("url", "receivers://h/t")).unwrap().unwrap();
         let config = super::config(shared).unwrap();
-        let settings = logdrive_core::internals::config::settings_of(&config).unwrap();
+        let settings = logdrive_core::internals::bindings::config::settings_of(&config).unwrap();
         assert_eq!(settings.batch.workers, 3);
         assert_eq!(settings.batch.linger, Duration::from_millis(7));
         assert_eq!(settings.client.name, "n");

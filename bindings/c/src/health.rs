@@ -4,7 +4,7 @@ use std::ffi::{c_char, c_void};
 
 use logdrive_bindings::guard;
 use logdrive_core::Code;
-use logdrive_core::internals::sys::sanitizers;
+use logdrive_core::internals::bindings::sys::sanitizers;
 
 use crate::arguments::terminate;
 use crate::handles::{self, ClientHandle};

@@ -3,7 +3,7 @@
 use std::ffi::c_void;
 
 use logdrive_bindings::guard;
-use logdrive_core::internals::sys::{sanitizers, valgrind};
+use logdrive_core::internals::bindings::sys::{sanitizers, valgrind};
 
 /// Tells LeakSanitizer and Valgrind that the heap block at `block` may never be freed. Any other
 /// address is ignored. The glog sink calls it, because glog forgets its sinks when it shuts down.

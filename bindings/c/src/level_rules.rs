@@ -6,11 +6,12 @@ use std::time::Duration;
 use logdrive_bindings::guard;
 use logdrive_core::Code;
 use logdrive_core::config::Directives;
-use logdrive_core::internals::client::level_rules::{
-    self, Attachment, Form, Framework, Logger, Recorder, Scope, Source, State, Structure,
+use logdrive_core::internals::bindings::client::level_rules;
+use logdrive_core::internals::bindings::client::level_rules::{
+    Attachment, Form, Framework, Logger, Recorder, Scope, Source, State, Structure,
 };
-use logdrive_core::internals::record::directives::Threshold;
-use logdrive_core::internals::sys::sanitizers;
+use logdrive_core::internals::bindings::record::directives::Threshold;
+use logdrive_core::internals::bindings::sys::sanitizers;
 
 use crate::arguments;
 use crate::frameworks::{Rules, Wanted};

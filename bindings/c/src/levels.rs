@@ -6,7 +6,9 @@
 
 use logdrive_bindings::guard;
 use logdrive_core::Severity;
-use logdrive_core::internals::client::levels::{TABLE_ENTRIES, Thresholds, table, update_table};
+use logdrive_core::internals::bindings::client::levels::{
+    TABLE_ENTRIES, Thresholds, table, update_table,
+};
 
 /// The size of the table that logdrive_levels returns.
 pub const LOGDRIVE_LEVELS_COUNT: usize = 1024;

@@ -3,10 +3,11 @@
 use std::ffi::c_char;
 
 use logdrive_bindings::guard;
-use logdrive_core::internals::client::{AdapterApi, site as core_site};
-use logdrive_core::internals::record::site::{self, Dialect, Kind, SiteId, VALUES_MAX, Values};
-use logdrive_core::internals::record::value::{FieldsBuf, Value};
-use logdrive_core::internals::sys::{sanitizers, signal_stack};
+use logdrive_core::internals::bindings::client::{AdapterApi, site as core_site};
+use logdrive_core::internals::bindings::record::site;
+use logdrive_core::internals::bindings::record::site::{Dialect, Kind, SiteId, VALUES_MAX, Values};
+use logdrive_core::internals::bindings::record::value::{FieldsBuf, Value};
+use logdrive_core::internals::bindings::sys::{sanitizers, signal_stack};
 use logdrive_core::statement::Argument;
 use logdrive_core::{Code, Logger, Severity};
 

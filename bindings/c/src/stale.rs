@@ -7,8 +7,8 @@ use std::io::Write as _;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
-use logdrive_core::internals::client::AdapterApi;
-use logdrive_core::internals::sys::{cancel, signal_stack, stderr};
+use logdrive_core::internals::bindings::client::AdapterApi;
+use logdrive_core::internals::bindings::sys::{cancel, signal_stack, stderr};
 use logdrive_core::{Client, Code};
 
 use crate::children;

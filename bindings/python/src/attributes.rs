@@ -1,7 +1,7 @@
 //! Collects the attributes of one record.
 
-use logdrive_core::internals::record::value::{Fields, FieldsBuf, Value};
-use logdrive_core::internals::record::{is_span_id, is_trace_id, push_line};
+use logdrive_core::internals::bindings::record::value::{Fields, FieldsBuf, Value};
+use logdrive_core::internals::bindings::record::{is_span_id, is_trace_id, push_line};
 use pyo3::exceptions::PyValueError;
 use pyo3::prelude::*;
 use pyo3::types::{PyBool, PyDict, PyInt, PyString};

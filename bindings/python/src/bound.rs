@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use logdrive_core::internals::record::value::{Fields, FieldsBuf};
+use logdrive_core::internals::bindings::record::value::{Fields, FieldsBuf};
 
 /// The encoded attributes that `Logger.bind` has attached to a logger, if any.
 #[derive(Clone, Default)]

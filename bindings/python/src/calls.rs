@@ -1,7 +1,8 @@
 //! Logs a call of `logging` without a `LogRecord`, as `records` would log that record.
 
 use logdrive_core::Severity;
-use logdrive_core::internals::client::AdapterApi;
+use logdrive_core::internals::bindings::client::AdapterApi;
+use logdrive_core::internals::bindings::record::directives::DirectivesExt;
 use pyo3::prelude::*;
 use pyo3::types::PyString;
 

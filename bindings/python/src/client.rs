@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use logdrive_core::Config;
-use logdrive_core::internals::client::{ClientExt, LentConsole};
-use logdrive_core::internals::config::{
+use logdrive_core::internals::bindings::client::{ClientExt, LentConsole};
+use logdrive_core::internals::bindings::config::{
     OPTIONS, default_to_stderr, lend_console, prefer_direct_writes,
 };
 use pyo3::exceptions::PyTypeError;

@@ -1,6 +1,6 @@
 //! Writes a handler's lines to its Python stream, as `logging.StreamHandler` does.
 
-use logdrive_core::internals::client::ConsoleLines;
+use logdrive_core::internals::bindings::client::ConsoleLines;
 use pyo3::exceptions::PyRuntimeError;
 use pyo3::prelude::*;
 use pyo3::types::{PyBytes, PyString};

@@ -3,9 +3,9 @@
 
 use std::sync::Arc;
 
-use logdrive_core::internals::client::AdapterApi;
-use logdrive_core::internals::client::levels::{Framework, PolledFramework, Reach};
-use logdrive_core::internals::record::directives::Origin;
+use logdrive_core::internals::bindings::client::AdapterApi;
+use logdrive_core::internals::bindings::client::levels::{Framework, PolledFramework, Reach};
+use logdrive_core::internals::bindings::record::directives::Origin;
 use pyo3::prelude::*;
 
 /// While it exists, `logdrive level` waits for its report.

@@ -7,12 +7,14 @@
 use std::sync::{Mutex, PoisonError};
 
 use logdrive_core::Code;
-use logdrive_core::internals::client::AdapterApi;
-use logdrive_core::internals::client::levels::Route;
-use logdrive_core::internals::record::composed::{Attribute, Composed, Padding, Part, Width};
-use logdrive_core::internals::record::site::{Kind, Raw, SiteId, VALUES_MAX};
-use logdrive_core::internals::record::value::{Fields, FieldsBuf, Value};
-use logdrive_core::internals::record::{Structured, Tag, push_line};
+use logdrive_core::internals::bindings::client::AdapterApi;
+use logdrive_core::internals::bindings::client::levels::Route;
+use logdrive_core::internals::bindings::record::composed::{
+    Attribute, Composed, Padding, Part, Width,
+};
+use logdrive_core::internals::bindings::record::site::{Kind, Raw, SiteId, VALUES_MAX};
+use logdrive_core::internals::bindings::record::value::{Fields, FieldsBuf, Value};
+use logdrive_core::internals::bindings::record::{Structured, Tag, push_line};
 use pyo3::IntoPyObjectExt;
 use pyo3::exceptions::PyValueError;
 use pyo3::prelude::*;

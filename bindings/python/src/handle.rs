@@ -11,8 +11,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use logdrive_core::config::Control;
-use logdrive_core::internals::client::{ClientExt, SharedHandle, Start};
-use logdrive_core::internals::config::{set_sharing_key, settings_of};
+use logdrive_core::internals::bindings::client::{ClientExt, SharedHandle, Start};
+use logdrive_core::internals::bindings::config::{set_sharing_key, settings_of};
 use logdrive_core::{Client, Code, Config, Error};
 use pyo3::exceptions::PyException;
 use pyo3::prelude::*;

@@ -6,8 +6,8 @@
 //! method, which finds the same caller as usual, because native code has no frame.
 
 use logdrive_core::Severity;
-use logdrive_core::internals::client::AdapterApi;
-use logdrive_core::internals::record::directives::Origin;
+use logdrive_core::internals::bindings::client::AdapterApi;
+use logdrive_core::internals::bindings::record::directives::Origin;
 use pyo3::exceptions::PyException;
 use pyo3::prelude::*;
 use pyo3::types::{PyDict, PyInt, PyList, PySet, PyString, PyTuple, PyType};

@@ -1,9 +1,10 @@
 //! The link through which the core decides the levels of `logging`'s loggers.
 
-use logdrive_core::internals::client::level_rules::{
-    self, Framework, Language, Logger, State, Structure, TreeRules,
+use logdrive_core::internals::bindings::client::level_rules;
+use logdrive_core::internals::bindings::client::level_rules::{
+    Framework, Language, Logger, State, Structure, TreeRules,
 };
-use logdrive_core::internals::record::directives::Threshold;
+use logdrive_core::internals::bindings::record::directives::Threshold;
 use pyo3::prelude::*;
 use pyo3::types::{IntoPyDict, PyDict, PyString};
 

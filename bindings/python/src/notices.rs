@@ -5,8 +5,8 @@
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::{Mutex, PoisonError};
 
-use logdrive_core::internals::client::{ClientExt, take_resumptions};
-use logdrive_core::internals::config::poll_warnings;
+use logdrive_core::internals::bindings::client::{ClientExt, take_resumptions};
+use logdrive_core::internals::bindings::config::poll_warnings;
 use logdrive_core::{Client, Code, Config, WarningKind};
 use pyo3::exceptions::PyException;
 use pyo3::prelude::*;

@@ -2,11 +2,11 @@
 //! `logdrive sites` and the flight recorder.
 
 use logdrive_core::Severity;
-use logdrive_core::internals::client::levels::Route;
-use logdrive_core::internals::client::{AdapterApi, Call};
-use logdrive_core::internals::record::directives::Origin;
-use logdrive_core::internals::record::value::{Fields, Value};
-use logdrive_core::internals::record::{SiteTag, Tag};
+use logdrive_core::internals::bindings::client::levels::Route;
+use logdrive_core::internals::bindings::client::{AdapterApi, Call};
+use logdrive_core::internals::bindings::record::directives::Origin;
+use logdrive_core::internals::bindings::record::value::{Fields, Value};
+use logdrive_core::internals::bindings::record::{SiteTag, Tag};
 use pyo3::prelude::*;
 use pyo3::types::{PyDict, PyString};
 

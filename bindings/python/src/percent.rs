@@ -1,7 +1,7 @@
 //! The commonest cases of Python's `%` operator, without its temporary strings. It runs no Python
 //! code.
 
-use logdrive_core::internals::record::value::Value;
+use logdrive_core::internals::bindings::record::value::Value;
 use pyo3::prelude::*;
 use pyo3::types::PyTuple;
 

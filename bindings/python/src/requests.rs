@@ -2,8 +2,8 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use logdrive_core::internals::record::Tag;
-use logdrive_core::internals::record::value::{Fields, FieldsBuf, Value};
+use logdrive_core::internals::bindings::record::Tag;
+use logdrive_core::internals::bindings::record::value::{Fields, FieldsBuf, Value};
 use once_cell::race::OnceBox;
 use pyo3::prelude::*;
 use pyo3::types::{PyDict, PyList, PyString};

@@ -1,10 +1,10 @@
 //! The fast path for keyword arguments: one descriptor for each sequence of names and types, so a
 //! call neither checks nor copies its names.
 
-use logdrive_core::internals::record::site::{
+use logdrive_core::internals::bindings::record::site::{
     C_DOUBLES, Descriptor, Dialect, Kind, Location, Raw, SiteId,
 };
-use logdrive_core::internals::record::value::Value;
+use logdrive_core::internals::bindings::record::value::Value;
 use once_cell::race::OnceBox;
 use pyo3::prelude::*;
 use pyo3::types::{PyDict, PyString};

@@ -3,7 +3,7 @@
 //! A value whose type is exactly a scalar one stays as it is. The name of its type, as in
 //! `<QuerySet>`, stands in for any other.
 
-use logdrive_core::internals::record::redact::Names;
+use logdrive_core::internals::bindings::record::redact::Names;
 use once_cell::race::OnceBox;
 use pyo3::exceptions::PyBaseException;
 use pyo3::prelude::*;

@@ -1,7 +1,7 @@
 //! Converts Python objects to the core's values. `FieldsBuf` bounds their size and depth, and
 //! detects cycles.
 
-use logdrive_core::internals::record::value::{FieldsBuf, Kind, Value};
+use logdrive_core::internals::bindings::record::value::{FieldsBuf, Kind, Value};
 use once_cell::race::OnceBox;
 use pyo3::prelude::*;
 use pyo3::types::{PyBool, PyBytes, PyDict, PyFloat, PyInt, PyList, PyString, PyTuple};

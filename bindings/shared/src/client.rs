@@ -3,9 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use logdrive::internals::client::AdapterApi;
-use logdrive::internals::client::levels::{Framework, PolledFramework};
-use logdrive::internals::config::settings_of;
+use logdrive::internals::bindings::client::AdapterApi;
+use logdrive::internals::bindings::client::levels::{Framework, PolledFramework};
+use logdrive::internals::bindings::config::settings_of;
 use logdrive::{Client, Config, Error};
 
 /// A client and the options that bindings need from its configuration.

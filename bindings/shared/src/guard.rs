@@ -5,7 +5,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use logdrive::Code;
-use logdrive::internals::sys::cancel;
+use logdrive::internals::bindings::sys::cancel;
 
 static CAUGHT: AtomicU64 = AtomicU64::new(0);
 

@@ -5,9 +5,9 @@
 
 use std::mem::ManuallyDrop;
 
-use logdrive::internals::sys::cancel;
-use logdrive::internals::sys::stack_canary::MarkedCell;
-use logdrive::internals::sys::thread_end::{self, Purpose};
+use logdrive::internals::bindings::sys::stack_canary::MarkedCell;
+use logdrive::internals::bindings::sys::thread_end::Purpose;
+use logdrive::internals::bindings::sys::{cancel, thread_end};
 use logdrive::{Code, Logger};
 
 /// The maximum number of loggers in each thread's cache.

@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicU8, Ordering};
 
 use crate::client::logger::frameworks::{Framework, Reach};
 use crate::record::Severity;
-use crate::record::directives::Directives;
+use crate::record::directives::{Directives, DirectivesExt};
 
 /// Judges those filters by the records that have passed them.
 #[derive(Debug)]

@@ -22,7 +22,7 @@ use std::sync::{Arc, Weak};
 use once_cell::race::OnceBox;
 
 use crate::pipeline::control::Effect;
-use crate::record::directives::Directives;
+use crate::record::directives::{Directives, DirectivesExt};
 use crate::sys::sync::mutex::Mutex;
 
 /// Whether a framework passes on the calls that a temporary level enables.

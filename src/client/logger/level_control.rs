@@ -12,6 +12,8 @@ use crate::client::logger::levels::Thresholds;
 use crate::client::logger::route::Route;
 use crate::client::logger::writer::RecordWriter;
 use crate::record::Severity;
+#[cfg(feature = "tracing")]
+use crate::record::directives::DirectivesExt;
 use crate::record::directives::{Directives, Origin, Threshold};
 use crate::record::site::label::Label;
 

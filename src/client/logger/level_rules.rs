@@ -7,7 +7,7 @@
 use std::time::Duration;
 
 use crate::record::Severity;
-use crate::record::directives::{Directives, Origin, Threshold};
+use crate::record::directives::{Directives, DirectivesExt, Origin, Threshold};
 
 /// The time that a C++ program gets to choose the recorder's explicit form. It is just below the
 /// period of its adapter.

@@ -12,7 +12,7 @@ use once_cell::race::OnceBox;
 use crate::client::level_filters::LevelFilter;
 use crate::client::logger::limits::RateLimits;
 use crate::record::Severity;
-use crate::record::directives::{self, Directives, Origin, Threshold};
+use crate::record::directives::{self, Directives, DirectivesExt, Origin, Threshold};
 use crate::record::limits::Limits;
 use crate::record::site::label::mix;
 use crate::ring::epoch;

@@ -18,7 +18,7 @@ pub struct RecordOptions {
     /// able to tell its attribute `file` from an application's.
     pub separates_files: bool,
     /// How an adapter or a sidecar's source passes a logger, host or service.
-    pub(crate) full_names: FullNames,
+    pub full_names: FullNames,
     /// Whether a record carries the format string of its log call, as the attribute `template`.
     pub sends_templates: bool,
     /// Whether an output wants the source location of every statement.
@@ -52,7 +52,7 @@ pub struct RecordOptions {
     /// formatter runs. The default is left to the batcher, because it is only for servers.
     pub redacted: Option<Names>,
     /// What any destination hides, also by default.
-    pub(crate) sensitive: Option<Names>,
+    pub sensitive: Option<Names>,
 }
 
 impl RecordOptions {

@@ -11,7 +11,7 @@ use crate::record::context::InContext;
 use crate::ring::{Slice, Unfinished, layout};
 
 /// The writer of that copy. A client must have at most one.
-pub(crate) struct UnfinishedRecords<'l> {
+pub struct UnfinishedRecords<'l> {
     writer: &'l RecordWriter,
     /// The records for the next [`UnfinishedRecords::store`].
     added: RefCell<Slice>,
@@ -19,10 +19,11 @@ pub(crate) struct UnfinishedRecords<'l> {
 }
 
 impl<'l> UnfinishedRecords<'l> {
-    pub(crate) const BYTES_MAX: usize = Unfinished::BYTES_MAX;
+    /// The size limit of one record.
+    pub const BYTES_MAX: usize = Unfinished::BYTES_MAX;
 
     /// From now on until [`UnfinishedRecords::end`], recovery reports that the process was killed.
-    pub(crate) fn begin(logger: &'l Logger) -> Self {
+    pub fn begin(logger: &'l Logger) -> Self {
         let records =
             Self { writer: &logger.writer, added: RefCell::default(), is_stored: Cell::new(false) };
         records.store();
@@ -30,7 +31,7 @@ impl<'l> UnfinishedRecords<'l> {
     }
 
     /// Adds a record to the next copy, unless it is too large or only for the flight recorder.
-    pub(crate) fn add(&self, route: Route, body: Structured<'_>) {
+    pub fn add(&self, route: Route, body: Structured<'_>) {
         let writer = self.writer;
         let mut added = self.added.borrow_mut();
         let room = Self::BYTES_MAX.saturating_sub(added.bytes() + layout::FRAME_HEAD_BYTES);
@@ -46,7 +47,7 @@ impl<'l> UnfinishedRecords<'l> {
     }
 
     /// Replaces the copy with the records that were added since the last call.
-    pub(crate) fn store(&self) {
+    pub fn store(&self) {
         let mut added = self.added.borrow_mut();
         if let Some(unfinished) = self.in_arena() {
             unfinished.store(&added);
@@ -58,7 +59,7 @@ impl<'l> UnfinishedRecords<'l> {
 
     /// Notes that the lines from this time on may be neither logged nor in the copy, until the next
     /// [`UnfinishedRecords::store`]. Logging them may have to wait for a long time.
-    pub(crate) fn set_busy_since(&self, wall_nanos: u64) {
+    pub fn set_busy_since(&self, wall_nanos: u64) {
         if let Some(unfinished) = self.in_arena() {
             unfinished.set_busy_since(wall_nanos);
         }
@@ -66,7 +67,7 @@ impl<'l> UnfinishedRecords<'l> {
 
     /// Removes the copy. Call this before logging any record.
     #[inline]
-    pub(crate) fn clear(&self) {
+    pub fn clear(&self) {
         if self.is_stored.replace(false)
             && let Some(unfinished) = self.in_arena()
         {
@@ -75,7 +76,7 @@ impl<'l> UnfinishedRecords<'l> {
     }
 
     /// Notes that all records are logged.
-    pub(crate) fn end(self) {
+    pub fn end(self) {
         if let Some(unfinished) = self.in_arena() {
             unfinished.end_input();
         }

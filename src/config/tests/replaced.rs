@@ -1,6 +1,7 @@
 //! The credentials and servers of a URL that another has replaced.
 
 use super::*;
+use crate::config::command::ConfigExt;
 
 const LOGIN: &str = "sasl.mechanism=plain&sasl.username=u&sasl.password_file=/password";
 const CREDENTIALS: [&str; 6] = [
@@ -179,7 +180,6 @@ fn a_bare_otlp_url_stands_for_the_endpoint_in_the_environment() {
 }
 
 #[test]
-#[cfg(feature = "cli")]
 fn a_check_of_one_host_has_the_credentials_of_the_whole_destination() {
     for (new, is_kept) in [("https://a,c/t", true), ("https://b,c/t", false)] {
         let config = over_environment(&format!("https://a/t?{LOGIN}"), new);

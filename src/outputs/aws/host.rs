@@ -15,7 +15,7 @@ pub(crate) fn region(host: &str) -> Option<String> {
 }
 
 /// Returns the name under which the HTTP service at `host` takes signatures, if it is known.
-pub(crate) fn service(host: &str) -> Option<&'static str> {
+pub fn service(host: &str) -> Option<&'static str> {
     last_labels(host).iter().find_map(|label| match label.trim_end_matches("-fips") {
         "es" | "aos" => Some("es"),
         "aoss" => Some("aoss"),

@@ -12,9 +12,7 @@ mod response;
 
 use std::time::Duration;
 
-#[cfg(feature = "cli")]
-use crate::outputs::api::EmptyRequest;
-use crate::outputs::api::{HttpApi, Paths};
+use crate::outputs::api::{EmptyRequest, HttpApi, Paths};
 use crate::outputs::decoder::Decoder;
 use crate::outputs::documents::random_id;
 use crate::outputs::http::{self, Form, Part, Reply, Service};
@@ -50,7 +48,6 @@ const API: HttpApi = HttpApi {
     aws_service: Some("es"),
     is_open_telemetry: false,
     may_flatten: true,
-    #[cfg(feature = "cli")]
     probe: EmptyRequest {
         describe: |topic| format!("bulk requests for index {topic}"),
         body: b"",

@@ -87,8 +87,7 @@ fn encode_batch(
 
 /// Returns the end of an HTTP request: the `Content-Encoding` and `Content-Length` headers, an
 /// empty line, and `bytes` as the body. The body is gzipped unless `codec` is `None`.
-#[cfg(feature = "cli")]
-pub(crate) fn framed(bytes: &[u8], codec: Codec, sign: Sign) -> Vec<u8> {
+pub fn framed(bytes: &[u8], codec: Codec, sign: Sign) -> Vec<u8> {
     let mut body = Body::new(codec != Codec::None);
     body.append(bytes.to_vec());
     body.finish(sign)

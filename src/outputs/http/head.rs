@@ -23,13 +23,13 @@ use crate::record::redact::without_credentials;
 pub(crate) type Sign = Box<dyn FnOnce(&[u8]) -> String + Send>;
 
 /// The parts of a request head that are constant until the credentials change.
-pub(crate) struct Head {
+pub struct Head {
     pub(super) options: HttpOptions,
     /// Header lines, each ending in CRLF.
     lines: Zeroizing<Vec<u8>>,
     has_content_type: bool,
     /// Whether requests may use gzip.
-    pub(crate) may_compress: bool,
+    pub may_compress: bool,
     /// The secrets to redact from server messages.
     secrets: Vec<Secret>,
     #[cfg(feature = "tls")]
@@ -41,7 +41,7 @@ pub(crate) struct Head {
 impl Head {
     /// Builds the constant headers of a connection. `token_kind` is the authentication scheme for a
     /// token, such as `Bearer`.
-    pub(crate) fn new(
+    pub fn new(
         options: &HttpOptions,
         token_kind: &str,
         info: &ConnectionInfo<'_>,
@@ -95,7 +95,7 @@ impl Head {
     /// Returns the path and query for the request line, starting from the output's `default` path
     /// and query. A user-configured path replaces the default path. User-configured query
     /// parameters are added to the default ones.
-    pub(crate) fn target(&self, default: &str) -> String {
+    pub fn target(&self, default: &str) -> String {
         let (path, query) = default.split_once('?').unwrap_or((default, ""));
         let path = self.options.path.as_deref().unwrap_or(path);
         // The protocol's parameters come last, where they override a repeated one.
@@ -113,12 +113,12 @@ impl Head {
 
     /// Returns the request line and headers of a POST, except those that give the body's length and
     /// encoding. The result may hold credentials, so the caller must zeroize it.
-    pub(crate) fn post(&self, target: &str, content_type: &str) -> Vec<u8> {
+    pub fn post(&self, target: &str, content_type: &str) -> Vec<u8> {
         self.request("POST", target, content_type)
     }
 
     /// Like [`Head::post`], for any method.
-    pub(crate) fn request(&self, method: &str, target: &str, content_type: &str) -> Vec<u8> {
+    pub fn request(&self, method: &str, target: &str, content_type: &str) -> Vec<u8> {
         let start = format!("{method} {target} HTTP/1.1\r\n");
         let content_type = if self.has_content_type {
             String::new()
@@ -130,7 +130,7 @@ impl Head {
 
     /// Returns the function that signs a request once its body is known.
     #[cfg_attr(not(feature = "tls"), expect(unused_variables))]
-    pub(crate) fn signing(&self, method: &'static str, target: &str) -> Sign {
+    pub fn signing(&self, method: &'static str, target: &str) -> Sign {
         #[cfg(feature = "tls")]
         if let Some(signer) = self.signer.clone() {
             let target = target.to_owned();
@@ -141,7 +141,7 @@ impl Head {
 
     /// Returns the outcome of each batch if AWS has refused a request whatever its records are.
     #[cfg_attr(not(feature = "tls"), expect(unused_variables))]
-    pub(crate) fn refusal(&self, reply: &Reply<'_>) -> Option<Vec<Answer>> {
+    pub fn refusal(&self, reply: &Reply<'_>) -> Option<Vec<Answer>> {
         #[cfg(feature = "tls")]
         if let Some(refusal) = self.aws_refusal(reply) {
             return Some(refusal.answers(reply));
@@ -158,7 +158,7 @@ impl Head {
     }
 
     /// Removes this connection's secrets from a server's text, which may quote the request.
-    pub(crate) fn redact(&self, text: &str) -> String {
+    pub fn redact(&self, text: &str) -> String {
         without_credentials(text, &Vec::from_iter(self.secrets.iter().map(Secret::expose)))
     }
 }

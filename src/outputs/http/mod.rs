@@ -9,8 +9,8 @@ pub(crate) mod gzip;
 pub(crate) mod head;
 mod part;
 pub(crate) mod percent;
-pub(super) mod response;
-pub(super) mod status;
+pub(crate) mod response;
+pub(crate) mod status;
 
 use std::collections::VecDeque;
 use std::sync::Arc;

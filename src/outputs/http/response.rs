@@ -14,8 +14,9 @@ const HEADERS_MAX: usize = 100;
 
 /// A complete response.
 #[derive(Debug, Default)]
-pub(crate) struct Response {
-    pub(crate) status: u16,
+pub struct Response {
+    /// The status code.
+    pub status: u16,
     /// The `Content-Type` header in lower case, or an empty string if there is none.
     pub(crate) content_type: String,
     pub(crate) location: Option<String>,
@@ -26,11 +27,12 @@ pub(crate) struct Response {
     /// The `x-amzn-ErrorType` header, or an empty string.
     #[cfg(feature = "tls")]
     pub(crate) aws_error_type: String,
-    pub(crate) body: Vec<u8>,
+    /// The body, without its transfer encoding.
+    pub body: Vec<u8>,
     /// Whether the body has a content coding that could not be decoded. It is then left empty.
     pub(crate) is_unreadable: bool,
     /// Whether the connection ends after this response.
-    pub(crate) is_last: bool,
+    pub is_last: bool,
 }
 
 impl Response {
@@ -98,7 +100,7 @@ impl Response {
 
     /// Returns whether HTTP defines the status as a success. A server uses other 2xx statuses to
     /// keep clients from retrying: Loki responds with 260 when it discards a blocked tenant's logs.
-    pub(crate) fn is_success(&self) -> bool {
+    pub fn is_success(&self) -> bool {
         matches!(self.status, 200..=208 | 226)
     }
 }

@@ -8,12 +8,13 @@ const REASON_CHARS_MAX: usize = 400;
 
 /// An HTTP response, with the details of its request that are needed to derive each batch's
 /// outcome.
-pub(crate) struct Reply<'a> {
-    pub(crate) response: &'a Response,
+pub struct Reply<'a> {
+    /// The response.
+    pub response: &'a Response,
     /// The number of records that the server has got for each batch of the request.
-    pub(crate) records: &'a [u32],
+    pub records: &'a [u32],
     /// Replaces the client's passwords and tokens in a server's text with `[REDACTED]`.
-    pub(crate) redact: &'a dyn Fn(&str) -> String,
+    pub redact: &'a dyn Fn(&str) -> String,
 }
 
 impl Reply<'_> {

@@ -845,7 +845,6 @@ pub(super) fn check(path: &Path) -> io::Result<()> {
 
 /// Checks that the log file at `path` can be written now. If it does not exist, this tries to
 /// create a temporary file in the nearest existing ancestor directory.
-#[cfg(feature = "cli")]
 pub(super) fn probe(path: &Path) -> io::Result<()> {
     use std::io::Write;
 

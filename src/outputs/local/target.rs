@@ -48,7 +48,7 @@ impl fmt::Display for LocalTarget {
 
 impl LocalTarget {
     /// Returns the file descriptor number of a standard stream, or `None` for a file.
-    pub(crate) fn number(&self) -> Option<RawFd> {
+    pub fn number(&self) -> Option<RawFd> {
         match self {
             Self::File(_) => None,
             Self::Stdout => Some(stream::standard(libc::STDOUT_FILENO)),
@@ -101,7 +101,7 @@ impl LocalTarget {
     }
 
     /// Fails if the target can never be written.
-    pub(crate) fn check(&self) -> io::Result<()> {
+    pub fn check(&self) -> io::Result<()> {
         match self {
             Self::File(path) if !is_special(path) => file::check(path),
             Self::File(_) | Self::Stdout | Self::Stderr => Ok(()),
@@ -109,16 +109,11 @@ impl LocalTarget {
     }
 
     /// Checks that the target can be written now, without leaving any file behind.
-    #[cfg(feature = "cli")]
-    pub(crate) fn probe(&self) -> io::Result<()> {
+    pub fn probe(&self) -> io::Result<()> {
         match self {
             Self::File(path) if !is_special(path) => file::probe(path),
             // Opening and closing a FIFO would end its reader.
-            Self::File(_) => Ok(()),
-            _ if self.number().is_some_and(stream::at_start::was_closed) => {
-                Err(io::Error::other(format!("{self} is closed")))
-            }
-            Self::Stdout | Self::Stderr => Ok(()),
+            Self::File(_) | Self::Stdout | Self::Stderr => Ok(()),
         }
     }
 }

@@ -382,8 +382,6 @@ fn a_daily_file_is_named_after_its_own_day_whatever_a_wrong_clock_has_left() {
     assert_eq!(site.names()[1..], ["app.log", "app.log.1970-01-03T23-59-59.000Z"]);
 }
 
-/// Only the command's build is certain to have a time zone database.
-#[cfg(feature = "cli")]
 #[test]
 fn periods_follow_the_time_zone_and_are_numbered_if_they_repeat() {
     // 2020-03-09T05:00Z is Sunday 22:00 in Los Angeles.

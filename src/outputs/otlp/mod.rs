@@ -13,9 +13,7 @@ mod response;
 #[cfg(not(miri))]
 mod tests;
 
-#[cfg(feature = "cli")]
-use crate::outputs::api::EmptyRequest;
-use crate::outputs::api::{HttpApi, OTLP_PATH, Paths, REQUEST_BYTES_DEFAULT};
+use crate::outputs::api::{EmptyRequest, HttpApi, OTLP_PATH, Paths, REQUEST_BYTES_DEFAULT};
 use crate::outputs::decoder::Decoder;
 use crate::outputs::http::{Form, Part, Reply, Service};
 use crate::outputs::lines::HTTP;
@@ -27,7 +25,7 @@ use crate::primitives::loss;
 
 /// The `otlp://` scheme. A batch can go to any of the URL's hosts. The URL's path is the topic,
 /// which is sent as `service.name` for records that have none.
-pub(crate) const OTLP: Scheme = Scheme {
+pub const OTLP: Scheme = Scheme {
     name: "otlp",
     protocol: "OTLP/HTTP",
     ports: [4318, 4318],
@@ -46,7 +44,6 @@ const API: HttpApi = HttpApi {
     aws_service: Some("logs"),
     is_open_telemetry: true,
     may_flatten: false,
-    #[cfg(feature = "cli")]
     probe: EmptyRequest {
         describe: |_| "OTLP".to_owned(),
         // One empty `ResourceLogs`.

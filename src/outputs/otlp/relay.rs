@@ -11,30 +11,34 @@ use crate::record::value::{Fields, Value};
 ///
 /// The OTLP output sends these saved fields instead of generating a time, severity and default
 /// scope. It also does not rename the attributes of such a record.
-pub(crate) const RECORD_NAME: &str = "logdrive.otlp";
+pub const RECORD_NAME: &str = "logdrive.otlp";
 /// The name of the map attribute in which the sidecar saves a received OTLP resource's count of
 /// dropped attributes ([`RESOURCE`]) and schema URL ([`RESOURCE_LOGS`]). The OTLP output restores
 /// these fields.
-pub(crate) const RESOURCE_NAME: &str = "logdrive.otlp.resource";
+pub const RESOURCE_NAME: &str = "logdrive.otlp.resource";
 /// The name of the map attribute in which the sidecar saves a received OTLP scope's name, version
 /// and count of dropped attributes ([`SCOPE`]), and its schema URL ([`SCOPE_LOGS`]). The OTLP
 /// output restores these fields.
-pub(crate) const SCOPE_NAME: &str = "logdrive.otlp.scope";
+pub const SCOPE_NAME: &str = "logdrive.otlp.scope";
 /// The name of the attribute that holds a map of the instrumentation scope's attributes.
-pub(crate) const SCOPE_ATTRIBUTES_NAME: &str = "logdrive.scope";
+pub const SCOPE_ATTRIBUTES_NAME: &str = "logdrive.scope";
 /// The name of the attribute in which the sidecar saves the body of a received OTLP record, if the
 /// record's message cannot represent it. The value is an array with the body as its only element,
 /// or an empty array if the record had no body.
-pub(crate) const BODY_NAME: &str = "logdrive.body";
+pub const BODY_NAME: &str = "logdrive.body";
 /// The name of the attribute with a record's unique ID, by which duplicates can be detected.
-pub(crate) const ID_NAME: &str = "log.record.uid";
+pub const ID_NAME: &str = "log.record.uid";
 
 /// How a field is written in protobuf.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Wire {
+pub enum Wire {
+    /// A variable-length integer.
     Varint,
+    /// Four bytes, little-endian.
     Fixed32,
+    /// Eight bytes, little-endian.
     Fixed64,
+    /// A length, and that much UTF-8.
     String,
     /// A trace or span ID of this many bytes. The spool stores it as a hexadecimal string.
     Id(usize),
@@ -43,20 +47,26 @@ pub(crate) enum Wire {
 /// Lists the scalar fields of one OTLP message type. The sidecar saves these fields in a map-valued
 /// attribute of the record, so that the OTLP output can restore them. Each entry has a field's key
 /// in that map, its protobuf field number and its wire type.
-pub(crate) type Table = [(&'static str, Number, Wire)];
+pub type Table = [(&'static str, Number, Wire)];
 
-pub(crate) const OBSERVED_TIME: &str = "observed_time_unix_nano";
+/// The key of the time at which a record was observed.
+pub const OBSERVED_TIME: &str = "observed_time_unix_nano";
 const DROPPED: &str = "dropped_attributes_count";
 
-pub(crate) const RESOURCE_LOGS: &Table = &[("schema_url", 3, Wire::String)];
-pub(crate) const RESOURCE: &Table = &[(DROPPED, 2, Wire::Varint)];
-pub(crate) const SCOPE_LOGS: &Table = RESOURCE_LOGS;
-pub(crate) const SCOPE: &Table = &[
+/// The fields of `ResourceLogs`.
+pub const RESOURCE_LOGS: &Table = &[("schema_url", 3, Wire::String)];
+/// The fields of `Resource`.
+pub const RESOURCE: &Table = &[(DROPPED, 2, Wire::Varint)];
+/// The fields of `ScopeLogs`.
+pub const SCOPE_LOGS: &Table = RESOURCE_LOGS;
+/// The fields of `InstrumentationScope`.
+pub const SCOPE: &Table = &[
     ("scope_name", 1, Wire::String),
     ("scope_version", 2, Wire::String),
     (DROPPED, 4, Wire::Varint),
 ];
-pub(crate) const LOG_RECORD: &Table = &[
+/// The fields of `LogRecord`.
+pub const LOG_RECORD: &Table = &[
     ("time_unix_nano", 1, Wire::Fixed64),
     ("severity_number", 2, Wire::Varint),
     ("severity_text", 3, Wire::String),

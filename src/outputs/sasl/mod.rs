@@ -13,7 +13,7 @@ mod gssapi;
 #[cfg(feature = "tls")]
 mod scram;
 mod secret;
-#[cfg(feature = "tls")]
+#[cfg(feature = "receiver")]
 mod users;
 
 pub(crate) use exchange::{Credentials, Exchange};
@@ -23,10 +23,8 @@ pub(crate) use scram::Hash;
 pub(crate) use secret::Secret;
 #[cfg(feature = "http")]
 pub(in crate::outputs) use secret::joined;
-#[cfg(feature = "tls")]
-pub(crate) use users::Users;
-#[cfg(feature = "tls")]
-pub(crate) use users::UsersError;
+#[cfg(feature = "receiver")]
+pub(crate) use users::{Users, UsersError};
 
 /// The name of the PLAIN mechanism, which is the only one that the receiver supports.
 pub(crate) const PLAIN: &str = "PLAIN";
@@ -45,7 +43,8 @@ pub(crate) enum Step {
 
 /// Why the exchange failed. The connection must be closed.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
-pub(crate) enum SaslError {
+#[cfg_attr(feature = "tls", expect(unreachable_pub, reason = "exported only without SCRAM"))]
+pub enum SaslError {
     #[error("this build of logdrive has no SCRAM: build it with the feature `tls`")]
     #[cfg(not(feature = "tls"))]
     NotBuilt,

@@ -34,7 +34,7 @@ use crate::primitives::ids::Moment;
 
 /// The `syslog://` scheme. A batch can go to any of the URL's hosts. The default ports are from RFC
 /// 6587 (TCP) and RFC 5425 (TLS).
-pub(crate) const SYSLOG: Scheme = Scheme {
+pub const SYSLOG: Scheme = Scheme {
     name: "syslog",
     protocol: "syslog over TCP",
     ports: [514, 6514],

@@ -9,9 +9,10 @@ use crate::primitives::ids::Moment;
 
 const READ_BYTES: usize = 16 << 10;
 /// The start of the error for a missed deadline.
-pub(crate) const TIMED_OUT: &str = "timed out waiting for";
+pub const TIMED_OUT: &str = "timed out waiting for";
 
-pub(crate) struct Connection {
+/// A socket whose reads and writes wait until a deadline.
+pub struct Connection {
     socket: Socket,
     poller: Poller,
     clock: Clock,
@@ -20,7 +21,7 @@ pub(crate) struct Connection {
 
 impl Connection {
     /// Waits until `socket` is connected. `timeout` also covers the later calls.
-    pub(crate) fn establish(socket: Socket, timeout: Duration) -> io::Result<Self> {
+    pub fn establish(socket: Socket, timeout: Duration) -> io::Result<Self> {
         let mut poller = Poller::new()?;
         poller.register(&socket, 0)?;
         let clock = Clock::start();
@@ -32,16 +33,18 @@ impl Connection {
         Ok(connection)
     }
 
-    pub(crate) fn now(&self) -> Moment {
+    /// Returns the time on the clock of the deadline.
+    pub fn now(&self) -> Moment {
         self.clock.moment()
     }
 
     /// Moves the deadline to `timeout` from now.
-    pub(crate) fn set_timeout(&mut self, timeout: Duration) {
+    pub fn set_timeout(&mut self, timeout: Duration) {
         self.deadline = self.now().after(timeout);
     }
 
-    pub(crate) fn write(&mut self, mut bytes: &[u8]) -> io::Result<()> {
+    /// Writes all of `bytes`.
+    pub fn write(&mut self, mut bytes: &[u8]) -> io::Result<()> {
         while !bytes.is_empty() {
             let sent = self.wait("the server to read", |it| it.send(&[IoSlice::new(bytes)]))?;
             bytes = &bytes[sent..];
@@ -51,7 +54,7 @@ impl Connection {
 
     /// Waits for data from the server and returns it. An empty result means that the server has
     /// closed the connection.
-    pub(crate) fn read(&mut self) -> io::Result<Vec<u8>> {
+    pub fn read(&mut self) -> io::Result<Vec<u8>> {
         let mut buffer = vec![0; READ_BYTES];
         let count = self.wait("a response", |socket| {
             socket.flush()?;
@@ -65,8 +68,8 @@ impl Connection {
         Ok(buffer)
     }
 
-    #[cfg(feature = "cli")]
-    pub(crate) fn shutdown(&mut self) -> io::Result<()> {
+    /// Closes the sending direction.
+    pub fn shutdown(&mut self) -> io::Result<()> {
         self.wait("the server to read", |socket| Ok(socket.finish()?.then_some(())))
     }
 

@@ -10,7 +10,7 @@ const SHOWN_MAX: usize = 64;
 
 /// Why a host is invalid.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum HostError {
+pub enum HostError {
     #[error("a host is empty; expected host:port,host:port")]
     Empty,
     /// The host contains a percent escape. The error message omits the host, because text such as
@@ -30,7 +30,7 @@ pub(crate) enum HostError {
 pub(crate) use crate::sys::os::host_name as own_name;
 
 /// Parses one host. Names are converted to lower case, and the port defaults to `port_default`.
-pub(crate) fn parse_host(text: &str, port_default: u16) -> Result<(String, u16), HostError> {
+pub fn parse_host(text: &str, port_default: u16) -> Result<(String, u16), HostError> {
     if text.contains('%') {
         return Err(HostError::Escape);
     }
@@ -76,7 +76,7 @@ pub(crate) fn parse_host(text: &str, port_default: u16) -> Result<(String, u16),
 }
 
 /// Formats `host:port`, with an IPv6 address in brackets.
-pub(crate) fn authority(host: &str, port: u16) -> String {
+pub fn authority(host: &str, port: u16) -> String {
     if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
 }
 

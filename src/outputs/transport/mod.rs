@@ -4,7 +4,7 @@
 //!
 //! Every write to a socket goes through `nonblocking::send`, which never raises SIGPIPE.
 
-#[cfg(any(feature = "http", feature = "receiver"))]
+#[cfg(feature = "http")]
 pub(crate) mod blocking;
 pub(crate) mod discovery;
 pub(crate) mod host;

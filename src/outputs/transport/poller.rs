@@ -35,7 +35,7 @@ type End = Descriptor<socket2::Socket>;
 
 /// Wakes a [`Poller`] from any thread, with two system calls. Cheap to clone.
 #[derive(Clone, Debug)]
-pub(crate) struct Waker(Arc<Mutex<Option<Arc<End>>>>);
+pub struct Waker(Arc<Mutex<Option<Arc<End>>>>);
 
 impl Waker {
     /// Makes the poller's current or next wait return.
@@ -58,7 +58,7 @@ impl Waker {
 
 /// A socket that is ready.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Ready {
+pub struct Ready {
     /// The index that the caller gave the socket when registering it.
     pub index: usize,
     /// Whether a read would return data, the end of the stream or an error.
@@ -114,7 +114,7 @@ impl Queue {
 }
 
 /// Waits for sockets and wake-ups. It belongs to one thread; its wakers may be shared.
-pub(crate) struct Poller {
+pub struct Poller {
     /// The kernel's event queue. `None` after the application has closed its descriptors, until a
     /// new queue could be opened.
     queue: Option<Queue>,
@@ -128,7 +128,7 @@ pub(crate) struct Poller {
 
 impl Poller {
     /// Creates a poller, which uses three close-on-exec descriptors.
-    pub(crate) fn new() -> io::Result<Self> {
+    pub fn new() -> io::Result<Self> {
         let (queue, waker) = Queue::open()?;
         let mut poller = Self::unopened();
         poller.queue = Some(queue);
@@ -148,7 +148,8 @@ impl Poller {
         }
     }
 
-    pub(crate) fn waker(&self) -> Waker {
+    /// Returns a handle with which other threads end a wait.
+    pub fn waker(&self) -> Waker {
         self.waker.clone()
     }
 
@@ -178,7 +179,7 @@ impl Poller {
     ///
     /// If the application closes the poller's descriptors while a forked child still has copies of
     /// them, the close goes unnoticed and the wait lasts until `timeout`.
-    pub(crate) fn wait(
+    pub fn wait(
         &mut self,
         timeout: Option<Duration>,
         mut handle: impl FnMut(Ready),

@@ -27,8 +27,8 @@ const UTF16_BOMS: [&[u8]; 2] = [b"\xff\xfe", b"\xfe\xff"];
 
 /// Reads the whole file, without any byte-order mark. May block.
 ///
-/// Fails if the file is unreadable, larger than [`FILE_BYTES_MAX`], or UTF-16.
-pub(crate) fn read(path: &Path) -> Result<Zeroizing<Vec<u8>>, Unreadable> {
+/// Fails if the file is unreadable, larger than `FILE_BYTES_MAX`, or UTF-16.
+pub fn read(path: &Path) -> Result<Zeroizing<Vec<u8>>, Unreadable> {
     let unreadable = |reason: String| Unreadable { path: shown(path), reason };
     let refused = |error: io::Error| unreadable(error.to_string());
     let file = File::open(path).map_err(refused)?;

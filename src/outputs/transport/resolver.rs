@@ -20,7 +20,7 @@ const QUEUE_MAX: usize = 1024;
 
 /// Whether the search list of `resolv.conf` applies to a host name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum NameKind {
+pub enum NameKind {
     /// The C library's rules apply, as for a name that the user has written.
     Configured,
     /// The name comes from a DNS answer, and so is complete without a final dot.
@@ -28,7 +28,7 @@ pub(crate) enum NameKind {
 }
 
 /// Returns the addresses of `host`. It blocks.
-pub(crate) fn look_up(host: &str, port: u16, kind: NameKind) -> io::Result<Vec<SocketAddr>> {
+pub fn look_up(host: &str, port: u16, kind: NameKind) -> io::Result<Vec<SocketAddr>> {
     if kind == NameKind::Absolute && host.parse::<IpAddr>().is_err() && !is_in_hosts_file(host) {
         match gate::look_up(&format!("{host}."), port) {
             // A zone may rely on the search list.

@@ -25,7 +25,7 @@ impl Route {
     }
 
     /// Returns the proxy's host and port, or `None` if the server is reached directly.
-    pub(crate) fn proxy_for(&self, host: &str, port: u16) -> Option<(&str, u16)> {
+    pub fn proxy_for(&self, host: &str, port: u16) -> Option<(&str, u16)> {
         let (proxy_host, proxy_port) = self.proxy.as_ref()?;
         let host = host.trim_end_matches('.').to_ascii_lowercase();
         let is_direct = self.exceptions.iter().any(|exception| exception.matches(&host, port));

@@ -33,19 +33,20 @@ const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(3);
 const KEEPALIVE_PROBES: u32 = 3;
 /// The `TCP_USER_TIMEOUT` of accepted connections. While a response is unacknowledged, the kernel
 /// sends no keepalive probes, and would retransmit to a vanished peer for 15 minutes.
+#[cfg(feature = "receiver")]
 const ACCEPTED_USER_TIMEOUT: Duration = Duration::from_secs(20);
 /// Bytes that may wait unsent in the kernel before the socket stops being writable.
 const NOT_SENT_LOW_WATER_BYTES: u32 = 1 << 20;
 
 /// Options of a connection.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct SocketOptions {
+pub struct SocketOptions {
     /// How long sent data may stay unacknowledged by the peer's kernel.
     pub user_timeout: Duration,
 }
 
 /// A connecting or connected socket. Dropping it closes the descriptor and writes nothing.
-pub(crate) struct Socket {
+pub struct Socket {
     stream: Arc<Descriptor<TcpStream>>,
     tls: Option<Box<tls::Session>>,
     /// The pending CONNECT request to an HTTP proxy. It is cleared once the tunnel is open.
@@ -56,9 +57,9 @@ pub(crate) struct Socket {
 }
 
 impl Socket {
-    /// Starts a non-blocking connection attempt. Call [`Socket::connected`] when it becomes
+    /// Starts a non-blocking connection attempt. Call `Socket::connected` when it becomes
     /// writable.
-    pub(crate) fn connect(address: SocketAddr, options: &SocketOptions) -> io::Result<Self> {
+    pub fn connect(address: SocketAddr, options: &SocketOptions) -> io::Result<Self> {
         let socket =
             socket2::Socket::new(Domain::for_address(address), Type::STREAM, Some(Protocol::TCP))?;
         let stream = Descriptor::new(TcpStream::from_std(socket.into()));
@@ -77,6 +78,7 @@ impl Socket {
 
     /// Wraps an accepted connection. Responses are sent without delay, and a vanished peer is
     /// detected after about 20 s.
+    #[cfg(feature = "receiver")]
     pub(crate) fn accepted(stream: TcpStream) -> Self {
         tune(&SockRef::from(&stream), ACCEPTED_USER_TIMEOUT);
         Self::new(Descriptor::new(stream))
@@ -92,7 +94,7 @@ impl Socket {
         }
     }
 
-    /// Makes this a connection through an HTTP proxy: [`Socket::connected`] sends the CONNECT
+    /// Makes this a connection through an HTTP proxy: `Socket::connected` sends the CONNECT
     /// request `tunnel` before any TLS handshake.
     #[cfg(feature = "http")]
     pub(crate) fn tunnel(&mut self, tunnel: Tunnel) {
@@ -115,10 +117,12 @@ impl Socket {
         self.tls = Some(Box::new(session));
     }
 
+    #[cfg(feature = "receiver")]
     pub(crate) fn tls(&self) -> Option<&tls::Session> {
         self.tls.as_deref()
     }
 
+    #[cfg(feature = "receiver")]
     pub(crate) fn local_addr(&self) -> io::Result<SocketAddr> {
         self.stream.get()?.local_addr()
     }

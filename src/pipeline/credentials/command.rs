@@ -50,8 +50,7 @@ pub enum CommandError {
 
 impl CommandError {
     /// Returns the end of the standard error of `command`, which must not be stored.
-    #[cfg(feature = "cli")]
-    pub(crate) fn last_lines(&self, command: &str) -> Vec<String> {
+    pub fn last_lines(&self, command: &str) -> Vec<String> {
         match self {
             Self::Failed { output, errors, .. } => {
                 diagnostics::last_lines(command, output.expose(), errors.expose())

@@ -3,11 +3,8 @@
 //! Statistics and warnings are stored and shipped, so they only get a well-known phrase. `doctor`
 //! shows the last lines to the person who runs it, without whatever resembles a secret.
 
-#[cfg(feature = "cli")]
 use super::redact::quote;
-#[cfg(feature = "cli")]
 use crate::config::is_credential;
-#[cfg(feature = "cli")]
 use crate::record::redact::REDACTED;
 
 /// Errors of shells, Python, Node.js, curl, OAuth servers and AWS's tools, the most precise first.
@@ -31,10 +28,8 @@ const KNOWN_CAUSES: &[&str] = &[
     "not found",
     "timed out",
 ];
-#[cfg(feature = "cli")]
 const LINES_MAX: usize = 3;
 /// A sequence of this many letters and digits may be a key, if it has both.
-#[cfg(feature = "cli")]
 const KEY_BYTES_MIN: usize = 7;
 
 /// Returns the end of an error message about a command that has printed `errors`.
@@ -48,7 +43,6 @@ pub(super) fn summary(errors: &[u8]) -> String {
 }
 
 /// Returns the last lines of the `errors` of `command`, which has also printed `output`.
-#[cfg(feature = "cli")]
 pub(super) fn last_lines(command: &str, output: &[u8], errors: &[u8]) -> Vec<String> {
     let errors = String::from_utf8_lossy(errors);
     let variables = std::env::vars_os().filter(|(name, _)| is_credential(&name.to_string_lossy()));
@@ -67,7 +61,6 @@ pub(super) fn last_lines(command: &str, output: &[u8], errors: &[u8]) -> Vec<Str
 }
 
 /// Returns the values in `--secret VALUE`, `token=VALUE`, `"key": "VALUE"`, `user:VALUE` and so on.
-#[cfg(feature = "cli")]
 fn labelled_secrets(text: &str) -> impl Iterator<Item = &str> {
     let words = text.split(|it: char| it.is_whitespace() || "\"'&,;@{}".contains(it));
     let mut previous = "";
@@ -85,7 +78,6 @@ fn labelled_secrets(text: &str) -> impl Iterator<Item = &str> {
     })
 }
 
-#[cfg(feature = "cli")]
 fn without_keys(line: &str) -> String {
     let is_key = |sequence: &&str| {
         // A trailing digit is usually a version, as in `python3`.
@@ -100,7 +92,6 @@ fn without_keys(line: &str) -> String {
 }
 
 #[cfg(test)]
-#[cfg(feature = "cli")]
 mod tests {
     use super::*;
 

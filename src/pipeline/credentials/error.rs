@@ -12,6 +12,7 @@ use crate::outputs::transport::tls::TlsError;
 
 /// Why credentials could not be loaded. The message never contains a secret.
 #[derive(Debug, Error)]
+#[allow(missing_docs, reason = "the messages describe the variants")]
 pub enum CredentialsError {
     #[error(transparent)]
     Tls(#[from] TlsError),

@@ -78,6 +78,7 @@ impl HttpClient {
     }
 
     /// For an endpoint on this host's link, which a proxy cannot reach.
+    #[cfg(feature = "tls")]
     pub(super) fn without_proxy(self) -> Self {
         Self { route: Route::default(), ..self }
     }
@@ -136,7 +137,7 @@ impl HttpClient {
 }
 
 /// Writes a complete `request`, and returns the final response.
-pub(crate) fn exchange(connection: &mut Connection, request: &[u8]) -> io::Result<Response> {
+pub fn exchange(connection: &mut Connection, request: &[u8]) -> io::Result<Response> {
     connection.write(request)?;
 
     let mut received = Zeroizing::new(Vec::new());

@@ -17,11 +17,12 @@ const NO_RANDOM: &str = "cannot get random bytes from the operating system";
 
 /// The credentials for new connections.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Keyring {
+pub struct Keyring {
     /// The TLS connector, or `None` if TLS is off.
     pub connector: Option<Connector>,
     /// The SASL credentials, or `None` if SASL is off.
     pub sasl: Option<Arc<Credentials>>,
+    /// The custom headers of HTTP requests.
     pub headers: Vec<CustomHeader>,
     /// The proxy's `user:password`.
     pub proxy: Option<Secret>,
@@ -29,7 +30,7 @@ pub(crate) struct Keyring {
 
 impl Keyring {
     /// Adds the proxy tunnel and TLS, where configured, to a socket that has started to connect.
-    pub(crate) fn prepare(
+    pub fn prepare(
         &self,
         settings: &Settings,
         socket: &mut Socket,
@@ -48,7 +49,7 @@ impl Keyring {
     }
 
     /// Returns the parameters for starting a protocol session on an established connection.
-    pub(crate) fn connection_info<'a>(
+    pub fn connection_info<'a>(
         &'a self,
         now: Moment,
         (host, port): (&'a str, u16),

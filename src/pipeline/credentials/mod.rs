@@ -21,18 +21,17 @@
 mod aws;
 mod command;
 mod diagnostics;
-mod error;
+pub(crate) mod error;
 mod files;
 #[cfg(feature = "http")]
 pub(crate) mod http;
 #[cfg(feature = "http")]
 mod jwt;
 mod kerberos;
-mod keyring;
+pub(crate) mod keyring;
 #[cfg(feature = "http")]
 mod oauth;
 mod reader;
-#[cfg(feature = "http")]
 mod redact;
 mod renewer;
 mod schedule;
@@ -71,7 +70,7 @@ pub(crate) enum Change {
 }
 
 /// Holds the current credentials, and renews them.
-pub(crate) struct CredentialReloader {
+pub struct CredentialReloader {
     /// Set until the other sources exist.
     setup: Option<Box<Renewer<Sources>>>,
     setup_failures: u64,
@@ -90,7 +89,7 @@ pub(crate) struct CredentialReloader {
 impl CredentialReloader {
     /// Reads the credentials from files and the environment. An issuer is not asked here, but in
     /// the background once `CredentialReloader::poll` is called.
-    pub(crate) fn start(settings: &Settings, waker: Waker) -> Result<Self, CredentialsError> {
+    pub fn start(settings: &Settings, waker: Waker) -> Result<Self, CredentialsError> {
         let mut reloader = Self {
             setup: None,
             setup_failures: 0,
@@ -135,13 +134,12 @@ impl CredentialReloader {
     }
 
     /// Fails if [`CredentialReloader::start`] would.
-    #[cfg(feature = "cli")]
-    pub(crate) fn check(settings: &Settings) -> Result<(), CredentialsError> {
+    pub fn check(settings: &Settings) -> Result<(), CredentialsError> {
         Sources::set_up(settings).map(drop)
     }
 
     /// Returns the current credentials, or `None` until each source has returned its first.
-    pub(crate) fn keyring(&self) -> Option<&Keyring> {
+    pub fn keyring(&self) -> Option<&Keyring> {
         let awaits_issuer = self.issuer.is_some() && self.keyring.sasl.is_none();
         let is_waiting = self.setup.is_some() || awaits_issuer;
         (!is_waiting).then_some(&self.keyring)
@@ -149,7 +147,7 @@ impl CredentialReloader {
 
     /// Applies the results of finished renewals, and starts those that are due. Returns true if the
     /// credentials have changed.
-    pub(crate) fn poll(&mut self, now: Moment) -> bool {
+    pub fn poll(&mut self, now: Moment) -> bool {
         let before = self.generation;
 
         if let Some(setup) = &mut self.setup
@@ -207,7 +205,7 @@ impl CredentialReloader {
     }
 
     /// Brings the next renewal forward, because a server has refused the credentials.
-    pub(crate) fn reload_soon(&mut self) {
+    pub fn reload_soon(&mut self) {
         for schedule in self.schedules() {
             schedule.handle_refused();
         }
@@ -221,7 +219,7 @@ impl CredentialReloader {
     }
 
     /// Notes that the caller gives up. If the issuer has not answered yet, that is now a failure.
-    pub(crate) fn stop_waiting(&mut self) {
+    pub fn stop_waiting(&mut self) {
         if self.keyring().is_none()
             && let Some(issuer) = &mut self.issuer
         {
@@ -230,14 +228,14 @@ impl CredentialReloader {
     }
 
     /// Returns the number of failed renewals.
-    pub(crate) fn failures(&self) -> u64 {
+    pub fn failures(&self) -> u64 {
         let setup = self.setup.as_ref().map_or(self.setup_failures, |setup| setup.failures);
         let files = self.files.as_ref().map_or(0, |files| files.failures);
         setup + files + self.issuer.as_ref().map_or(0, |issuer| issuer.failures)
     }
 
     /// Returns why a source is failing at present.
-    pub(crate) fn failure(&self) -> Option<&CredentialsError> {
+    pub fn failure(&self) -> Option<&CredentialsError> {
         if let Some(setup) = &self.setup {
             return setup.failure.as_ref();
         }
@@ -247,7 +245,7 @@ impl CredentialReloader {
     }
 
     /// Returns the message of [`CredentialReloader::failure`], or an empty string.
-    pub(crate) fn last_failure(&self) -> String {
+    pub fn last_failure(&self) -> String {
         self.failure().map(ToString::to_string).unwrap_or_default()
     }
 

@@ -83,6 +83,7 @@ impl Ends {
         &self.untold
     }
 
+    #[cfg(feature = "receiver")]
     pub(crate) fn has_room_for(&self, count: usize) -> bool {
         self.untold.len() + count <= UNTOLD_MAX || self.peer_support == PeerSupport::Refused
     }

@@ -20,18 +20,15 @@ use crate::sys::signal::signal_handlers;
 
 /// What was dropped from an orphan.
 #[derive(Default)]
-pub(crate) struct Dropped {
-    pub(crate) records: u64,
+pub struct Dropped {
+    pub records: u64,
     /// The slots that have the loss to report: the orphan, and any that its rings have moved to.
-    pub(crate) instances: Vec<InstanceId>,
+    pub instances: Vec<InstanceId>,
 }
 
 /// Drops the records in the rings and the spool of `found`, and saves their loss in the slot. The
 /// `settings` only serve to read it.
-pub(crate) fn drop_records(
-    found: &FoundSlot,
-    settings: &Arc<Settings>,
-) -> Result<Dropped, AdoptError> {
+pub fn drop_records(found: &FoundSlot, settings: &Arc<Settings>) -> Result<Dropped, AdoptError> {
     signal_handlers::install_guard();
     let slot_dirs = dirs_of(found);
     let inventory = slot_dirs.scan();
@@ -87,14 +84,14 @@ fn drop_pending(spool: &mut SpoolHandle, journal: &mut Journal) -> u64 {
 }
 
 /// Leaves the loss reports in the orphan `found` to the next run, whatever its destination.
-pub(crate) fn leave_reports(found: &FoundSlot) -> io::Result<()> {
+pub fn leave_reports(found: &FoundSlot) -> io::Result<()> {
     let slot_dirs = dirs_of(found);
     let place = locate(&slot_dirs, found.instance)?;
     slot_dirs.adopt(&place, found.instance).ok_or_else(in_use)?.note_discarded()
 }
 
 /// Removes the orphan `found`, whatever it holds.
-pub(crate) fn remove(found: &FoundSlot) -> io::Result<()> {
+pub fn remove(found: &FoundSlot) -> io::Result<()> {
     let slot_dirs = dirs_of(found);
     let place = locate(&slot_dirs, found.instance)?;
     if slot_dirs.remove_with_content(&place, found.instance)? { Ok(()) } else { Err(in_use()) }

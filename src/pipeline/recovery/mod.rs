@@ -27,12 +27,10 @@
 
 pub(crate) mod adoption;
 mod crash_report;
-#[cfg(feature = "cli")]
 pub(crate) mod discard;
 pub(super) mod heir;
 mod order;
 pub(crate) mod orphan;
-#[cfg(feature = "cli")]
 pub(crate) mod preview;
 pub(super) mod reclaim;
 pub(crate) mod survey;

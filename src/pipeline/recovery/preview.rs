@@ -20,7 +20,7 @@ const LIMITS: Limits = Limits { bytes: RAW_BATCH_BYTES_MAX / 2, records: SLICE_R
 
 /// Calls `visit` with the records in the rings of `slot`, if its owner is dead. Returns whether all
 /// of them were readable.
-pub(crate) fn for_each_batch(
+pub fn for_each_batch(
     slot: &FoundSlot,
     mut visit: impl FnMut(&PendingBatch<'_>) -> Result<(), Box<dyn Error>>,
 ) -> Result<bool, Box<dyn Error>> {

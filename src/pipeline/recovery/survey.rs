@@ -46,7 +46,7 @@ const MISSING_VOLUME: &str = "volume";
 /// Does the part of the survey that needs `/var/tmp`, because a log call may start a pipeline and
 /// must not wait for that disk. Turns the backlogs that a reboot has erased into empty orphans, and
 /// returns the [`former_roots`].
-pub(crate) fn at_open(settings: &Settings) -> Vec<PathBuf> {
+pub fn at_open(settings: &Settings) -> Vec<PathBuf> {
     if slots::has_server(settings) {
         erased::restore(&settings.service.name, &Base::of(settings).ring_roots());
     }
@@ -67,7 +67,7 @@ pub(in crate::pipeline) fn new_warnings_of_other_users(
 }
 
 /// Returns whether this process has yet to warn of the backlogs in `group`, which it must then do.
-pub(crate) fn claim_warning_of_other_user(group: &[&ForeignBacklog]) -> bool {
+pub fn claim_warning_of_other_user(group: &[&ForeignBacklog]) -> bool {
     let instances = group.iter().map(|it| it.instance.unwrap_or_else(|| key_of(&it.dir)));
     is_new(OTHER_USER, &Vec::from_iter(instances), group[0].orphan.as_ref())
 }
@@ -125,7 +125,7 @@ pub(in crate::pipeline) fn unread_backlog(settings: &Settings) -> Option<Warning
 }
 
 /// Returns all warnings for a client with `settings`.
-pub(crate) fn warnings(settings: &Settings, former_roots: &[PathBuf]) -> Vec<Warning> {
+pub fn warnings(settings: &Settings, former_roots: &[PathBuf]) -> Vec<Warning> {
     let scan = Scan::default();
     let mut warnings = run(settings, former_roots, &scan, |it| it.warnings(&mut |_, _| true));
     warnings.extend(warnings_of_other_users(settings, &scan, |_| true));

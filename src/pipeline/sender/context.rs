@@ -38,7 +38,7 @@ const BYTES_PER_SECOND_MIN: usize = 2_000;
 
 /// What the sender does when the server rejects a batch from this process's own spool.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum RejectionMode {
+pub enum RejectionMode {
     /// Split the batch to find the invalid records, and deliver the others.
     Split,
     /// Pass the rejection back to the client that sent the batch, which then splits it. Relays use

@@ -33,13 +33,13 @@ use crate::storage::segments::{End, Segment, layout};
 use crate::sys::fs::file;
 
 /// The name of the dead letter directory, which is next to an application's slot directories.
-pub(crate) const DEAD_LETTERS_DIR: &str = "dead-letters";
+pub const DEAD_LETTERS_DIR: &str = "dead-letters";
 /// The record header that holds the error's name and code, and the server's message.
-pub(crate) const REJECTED_HEADER: &[u8] = b"logdrive.rejected";
+pub const REJECTED_HEADER: &[u8] = b"logdrive.rejected";
 /// The number in the name of the dead letter file that a client appends to. A replay takes the file
 /// over by renaming it to a higher number. Number 0 is left to older versions of logdrive, which
 /// lose records if their open file is renamed.
-pub(crate) const ACTIVE_SEGMENT: u64 = 1;
+pub const ACTIVE_SEGMENT: u64 = 1;
 /// How often appending dead letters is tried. A concurrent replay can make two attempts fail: one
 /// by renaming the file, and one by removing its directory.
 const ATTEMPTS: usize = 3;

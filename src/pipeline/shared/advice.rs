@@ -11,7 +11,7 @@ use crate::sys::fs::file;
 
 /// Returns the command that sends the orphans of `name` to their own destinations. `root` is their
 /// spool root, unless the command finds that by itself.
-pub(crate) fn drain(root: Option<&Path>, name: &str) -> String {
+pub fn drain(root: Option<&Path>, name: &str) -> String {
     let is_default =
         |root: &Path| root == slots::default_root() || root == slots::pointers::own_dir();
     match root.filter(|root| !is_default(root)) {
@@ -28,7 +28,7 @@ pub(crate) fn drain_in(root: &Path, name: &str) -> String {
 }
 
 /// Describes an orphan whose spool this process cannot see.
-pub(crate) fn out_of_reach(slot: &FoundSlot) -> String {
+pub fn out_of_reach(slot: &FoundSlot) -> String {
     let name = &slot.name;
     let root = slot.spool_root();
     format!(
@@ -41,7 +41,7 @@ pub(crate) fn out_of_reach(slot: &FoundSlot) -> String {
 
 /// Narrows `command`, a result of [`drain`], to the destination and key of `slot`, and redirects
 /// it to `to` if that is given.
-pub(crate) fn drain_from(command: String, slot: &FoundSlot, to: Option<&StoredUrl>) -> String {
+pub fn drain_from(command: String, slot: &FoundSlot, to: Option<&StoredUrl>) -> String {
     let mut words = vec![command];
     words.extend(slot.destination_name().map(|from| shell::flag("--from", &from)));
     words.extend(slot.notes.key.map(|key| shell::flag("--key", &key.id())));
@@ -54,17 +54,17 @@ pub(crate) fn drain_from(command: String, slot: &FoundSlot, to: Option<&StoredUr
 }
 
 /// Says how to deliver records that stay in a spool. `command` is a result of [`drain`].
-pub(crate) fn to_deliver(command: &str) -> String {
+pub fn to_deliver(command: &str) -> String {
     format!("to deliver them, start the program again with the same URL, or run `{command}`")
 }
 
 /// Says how to deliver the records of another `user`. `command` is a result of [`drain`].
-pub(crate) fn to_deliver_as(user: u32, command: &str) -> String {
+pub fn to_deliver_as(user: u32, command: &str) -> String {
     format!("to deliver them, run `{command}` as user {user}")
 }
 
 /// Returns the `backlogs` of other users in groups that one command delivers, each with a message.
-pub(crate) fn of_other_users(backlogs: &[ForeignBacklog]) -> Vec<(Vec<&ForeignBacklog>, String)> {
+pub fn of_other_users(backlogs: &[ForeignBacklog]) -> Vec<(Vec<&ForeignBacklog>, String)> {
     let groups = sort::groups(Vec::from_iter(backlogs), |it| (it.user, &it.root, &it.name));
     let messages = Vec::from_iter(groups.iter().map(|group| of_other_user(group)));
     groups.into_iter().zip(messages).collect()
@@ -96,12 +96,12 @@ fn of_other_user(group: &[&ForeignBacklog]) -> String {
 
 /// Describes the orphans in `lost`, which belong to one client and have lost their rings. Returns
 /// `None` if there are none.
-pub(crate) fn lost_rings(lost: &[&FoundSlot]) -> Option<String> {
+pub fn lost_rings(lost: &[&FoundSlot]) -> Option<String> {
     lost_rings_sent_to(lost, None)
 }
 
 /// Like [`lost_rings`], for orphans that are sent `to` another destination than their own.
-pub(crate) fn lost_rings_sent_to(lost: &[&FoundSlot], to: Option<&Destination>) -> Option<String> {
+pub fn lost_rings_sent_to(lost: &[&FoundSlot], to: Option<&Destination>) -> Option<String> {
     let service = lost.first()?.service();
     // A process has a slot for each destination.
     let runs = lost.iter().map(|one| lost.iter().filter(|other| other.name == one.name).count());
@@ -133,7 +133,7 @@ pub(crate) fn lost_rings_sent_to(lost: &[&FoundSlot], to: Option<&Destination>) 
 }
 
 /// Describes the orphans of `service` whose rings were written during another boot.
-pub(crate) fn rings_of_another_boot(service: &str) -> String {
+pub fn rings_of_another_boot(service: &str) -> String {
     format!(
         "an earlier run of {service} left its rings before a reboot, or on another node; they are \
          recovered, but after a power failure its last records can be missing or repeated, so \

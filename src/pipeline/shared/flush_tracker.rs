@@ -106,6 +106,7 @@ struct State {
 impl FlushTracker {
     /// Creates a tracker that also tracks individual batches. It calls `watcher` on the sender
     /// thread whenever more batches may have been acknowledged or counted as lost.
+    #[cfg(feature = "receiver")]
     pub(crate) fn watched_by(watcher: Watcher) -> Self {
         Self { watcher: Some(watcher), ..Self::default() }
     }
@@ -344,6 +345,7 @@ impl FlushTracker {
 
     /// Returns whether `batch` is acknowledged or counted as lost. The result is valid only for a
     /// tracker created with `watched_by`, since others do not track individual batches.
+    #[cfg(feature = "receiver")]
     pub(crate) fn is_resolved(&self, batch: u64) -> bool {
         let state = self.state.lock();
         state.taken >= Some(batch) && !state.unresolved.contains(batch)
@@ -357,6 +359,7 @@ impl FlushTracker {
 
     /// Waits until every batch up to the number `batch` is acknowledged or counted as lost. Returns
     /// false on timeout.
+    #[cfg(feature = "receiver")]
     pub(crate) fn wait_through(&self, batch: u64, deadline: Duration) -> bool {
         let is_resolved = || self.resolved() >= Some(batch);
         wait_until(&self.resolved, deadline, is_resolved);

@@ -59,7 +59,7 @@ const OTHERS_BYTES_MAX: u64 = 256 * MIB;
 /// memory, which does not survive a crash.
 const GUARANTEED_ARENAS: u64 = 16;
 /// The largest default quota of a spool on disk.
-pub(crate) const DISK_SPOOL_BYTES: u64 = 1024 * MIB;
+pub const DISK_SPOOL_BYTES: u64 = 1024 * MIB;
 /// The default and minimum of `spool.segment_bytes`. On a small tmpfs, the default is reduced.
 const SEGMENT_BYTES_DEFAULT: u64 = 4 * MIB;
 /// The default limit on the memory that the spool uses when it cannot write its files. The limit is
@@ -315,7 +315,7 @@ pub(crate) fn nominal_quota_bytes(root: &Path, settings: &Settings) -> u64 {
 /// The total and the available space of the file system that holds an application's spools. Their
 /// default quota on a disk is derived from it.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Volume {
+pub struct Volume {
     /// The size of the file system, or `u64::MAX` if it reports none.
     pub total_bytes: u64,
     /// The free space plus the space that the spools already occupy. The latter is included so that
@@ -326,7 +326,7 @@ pub(crate) struct Volume {
 impl Volume {
     /// Takes the total and free space from `system`, the file system of the spool directory. The
     /// space that the spools of the application in `settings` already occupy counts as available.
-    pub(crate) fn new(system: &FileSystem, settings: &Settings) -> Self {
+    pub fn new(system: &FileSystem, settings: &Settings) -> Self {
         if system.total_bytes == 0 {
             return Self { total_bytes: u64::MAX, available_bytes: u64::MAX };
         }
@@ -344,7 +344,7 @@ impl Volume {
 
     /// Returns the default spool quota on a disk. A quarter of the space is left for dead letters
     /// and for other files.
-    pub(crate) fn spool_bytes(&self, segment_bytes: u64) -> u64 {
+    pub fn spool_bytes(&self, segment_bytes: u64) -> u64 {
         // No quota fits a full volume, so its total size is used. The quota must still be useful
         // once space is freed.
         let is_full = self.available_bytes < 2 * segment_bytes;

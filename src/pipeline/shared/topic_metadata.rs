@@ -7,7 +7,9 @@
 use std::num::NonZeroU32;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 
-use crate::outputs::kafka::murmur2::{murmur2, partition_of};
+#[cfg(feature = "receiver")]
+use crate::outputs::kafka::murmur2::murmur2;
+use crate::outputs::kafka::murmur2::partition_of;
 use crate::primitives::ids::{STREAMS_MAX, StreamId};
 use crate::primitives::vec_map::VecMap;
 use crate::sys::sync::mutex::Mutex;
@@ -166,6 +168,7 @@ pub(crate) fn partition_of_key(key: &[u8], partition_count: NonZeroU32) -> i32 {
 ///
 /// The result is below [`ANY`] (-1), so it cannot be mistaken for a partition. The exception is a
 /// hash of 0, which directly yields partition 0.
+#[cfg(feature = "receiver")]
 pub(crate) fn encode_key_hash(key: &[u8]) -> i32 {
     match (murmur2(key) & POSITIVE).cast_signed() {
         // Hash 0 would be encoded as `ANY`. It maps to partition 0 for every partition count.
@@ -182,6 +185,7 @@ pub(crate) fn partition_for(mark: i32, partition_count: NonZeroU32) -> i32 {
 }
 
 /// The mask that makes a hash non-negative, as `toPositive` does in Kafka's Java client.
+#[cfg(feature = "receiver")]
 const POSITIVE: u32 = 0x7fff_ffff;
 
 #[cfg(test)]

@@ -6,20 +6,18 @@
 mod document;
 mod key_table;
 mod keys;
-mod schema;
-mod string;
+pub(crate) mod schema;
+pub(crate) mod string;
 #[cfg(test)]
 #[cfg(all(feature = "http", not(miri)))]
 mod tests;
 mod time;
-mod unique_names;
+pub(crate) mod unique_names;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 
 pub(crate) use document::{Encoder, Flat};
-#[cfg(feature = "cli")]
-pub(crate) use schema::EXCEPTION;
 pub(crate) use schema::{Schema, Style};
 pub(crate) use string::{
     hexadecimal_id, last_word, plain_prefix, read_escape, write_hexadecimal, write_string,
@@ -31,7 +29,8 @@ use crate::record::value::{Fields, Value};
 
 /// How the keys of maps are written.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Keys {
+pub enum Keys {
+    /// Keys are written as they are.
     Unchanged,
     /// Keys that Elasticsearch or a strict parser would reject are renamed. For example, a blank
     /// key becomes `_`, and a duplicate gets a numeric suffix.
@@ -41,7 +40,7 @@ pub(crate) enum Keys {
 /// Appends `value` to `out` as JSON. Binary data becomes base64, and non-finite numbers become
 /// strings. `keys` says whether the keys of maps are renamed to suit Elasticsearch.
 #[inline]
-pub(crate) fn write_value(out: &mut Vec<u8>, value: Value<'_>, keys: Keys) {
+pub fn write_value(out: &mut Vec<u8>, value: Value<'_>, keys: Keys) {
     match value {
         Value::String(text) => write_string(out, text),
         Value::Null => out.extend_from_slice(b"null"),
@@ -62,7 +61,7 @@ pub(crate) fn write_value(out: &mut Vec<u8>, value: Value<'_>, keys: Keys) {
 }
 
 /// Returns whether parsing the JSON of `value` gives the same value.
-pub(crate) fn is_lossless(value: Value<'_>) -> bool {
+pub fn is_lossless(value: Value<'_>) -> bool {
     match value {
         Value::String(text) => str::from_utf8(text).is_ok(),
         Value::Double(number) => number.is_finite(),

@@ -7,12 +7,11 @@ use crate::record::alias::{KNOWN, Known};
 pub(super) const FLAT_NAME: &str = "attributes_json";
 /// The attributes that describe an exception. A JSON document groups them in one nested object,
 /// which is called `error` in ECS and `exception` in OpenTelemetry's format.
-pub(crate) const EXCEPTION: [&str; 3] =
-    ["exception.type", "exception.message", "exception.stacktrace"];
+pub const EXCEPTION: [&str; 3] = ["exception.type", "exception.message", "exception.stacktrace"];
 
 /// The layout of a record as a JSON document: the names and types of its built-in fields.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) enum Schema {
+pub enum Schema {
     /// `format=json`: attributes keep their names.
     Plain,
     /// OpenTelemetry's conventions.
@@ -74,11 +73,11 @@ impl Style {
 
 /// The keys that one JSON document format, such as ECS, uses for a record's time, severity, message
 /// and other built-in fields.
-pub(crate) struct Names {
+pub struct Names {
     pub(crate) time: &'static str,
-    pub(crate) severity: &'static str,
+    pub severity: &'static str,
     pub(crate) severity_number: Option<&'static str>,
-    pub(crate) text: &'static str,
+    pub text: &'static str,
     /// The name and value of the schema version field, which follows the message.
     pub(crate) version: Option<(&'static str, &'static str)>,
     /// The dotted field names for an exception's type, message and stack trace, such as
@@ -87,7 +86,8 @@ pub(crate) struct Names {
 }
 
 impl Schema {
-    pub(crate) fn names(self) -> &'static Names {
+    /// Returns the names of a record's own members in this schema.
+    pub fn names(self) -> &'static Names {
         match self {
             Schema::Plain => &Names {
                 time: "time_ns",
@@ -122,13 +122,14 @@ impl Schema {
 
     /// Maps the JSON field `object.member` back to the exception attribute that it holds, such as
     /// `error.type` to `exception.type` in ECS. Returns `None` for any other field.
+    #[cfg(feature = "http")]
     pub(crate) fn exception_attribute(self, object: &[u8], member: &[u8]) -> Option<&'static str> {
         let is_path = |path: &&str| path.split('.').map(str::as_bytes).eq([object, member]);
         self.names().exception.iter().position(is_path).map(|index| EXCEPTION[index])
     }
 
     /// Returns the OpenTelemetry name and the ECS name of each exception attribute.
-    pub(crate) fn exception_names() -> impl Iterator<Item = [&'static str; 2]> {
+    pub fn exception_names() -> impl Iterator<Item = [&'static str; 2]> {
         EXCEPTION.into_iter().zip(Schema::Ecs.names().exception).map(|(otel, ecs)| [otel, *ecs])
     }
 

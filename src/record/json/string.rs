@@ -7,7 +7,7 @@ const HIGH_BITS: u64 = 0x80 * ONES;
 
 /// Appends a quoted string. Invalid UTF-8 becomes U+FFFD.
 #[inline]
-pub(crate) fn write_string(out: &mut Vec<u8>, text: &[u8]) {
+pub fn write_string(out: &mut Vec<u8>, text: &[u8]) {
     let (plain, rest) = text.split_at(plain_prefix::<true>(text));
     out.push(b'"');
     out.extend_from_slice(plain);
@@ -61,7 +61,7 @@ fn hexadecimal(byte: u8) -> [u8; 2] {
 /// Decodes the escape at the start of `raw`, and returns its length too. A lone surrogate becomes
 /// U+FFFD. Returns `None` if the escape is invalid.
 #[inline]
-pub(crate) fn read_escape(raw: &[u8]) -> Option<(char, usize)> {
+pub fn read_escape(raw: &[u8]) -> Option<(char, usize)> {
     let unit = |at: usize| {
         let digits = raw.get(at..at + 6)?.strip_prefix(b"\\u")?;
         let digit = |byte: &u8| char::from(*byte).to_digit(16);

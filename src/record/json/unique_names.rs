@@ -10,7 +10,7 @@ use std::io::Write as _;
 
 /// The keys that one object has used so far.
 #[derive(Debug, Default)]
-pub(crate) struct UniqueNames {
+pub struct UniqueNames {
     /// How often each name has occurred, by its hash.
     seen: HashMap<u64, u32>,
     hasher: RandomState,
@@ -19,7 +19,7 @@ pub(crate) struct UniqueNames {
 
 impl UniqueNames {
     /// Returns the number to append to `name` to make it unique, or `None` if it already is.
-    pub(crate) fn number(&mut self, name: &[u8]) -> Option<u32> {
+    pub fn number(&mut self, name: &[u8]) -> Option<u32> {
         let key = self.hasher.hash_one(name);
         let Some(mut number) = self.seen.get(&key).copied() else {
             self.seen.insert(key, 1);

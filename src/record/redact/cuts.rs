@@ -9,7 +9,7 @@ use crate::record::redact::detect::Mask;
 use crate::record::redact::{Names, fields};
 
 /// How far a cut can move. A private key or a token with certificates is shorter.
-pub(crate) const REACH_BYTES: usize = 8 << 10;
+pub const REACH_BYTES: usize = 8 << 10;
 /// A secret that begins before a cut is recognized within so many bytes after it.
 const LOOKAHEAD_BYTES: usize = 256;
 /// The distance between the places that are tried. It is less than that between two secrets.
@@ -19,7 +19,7 @@ const TRIES_MAX: usize = 64;
 
 /// Returns the length of the first part of `text`, which is at most `limit` and at least half of
 /// that. The text may continue beyond what has been read.
-pub(crate) fn first_part_bytes(names: &Names, text: &[u8], limit: usize) -> usize {
+pub fn first_part_bytes(names: &Names, text: &[u8], limit: usize) -> usize {
     let earliest = limit.saturating_sub(REACH_BYTES).max(limit.div_ceil(2));
     let latest = limit.min(text.len().saturating_sub(LOOKAHEAD_BYTES)).max(earliest);
 
@@ -29,7 +29,7 @@ pub(crate) fn first_part_bytes(names: &Names, text: &[u8], limit: usize) -> usiz
 }
 
 /// Returns the first offset from `earliest` on at which the end of `text` can be cut off and kept.
-pub(crate) fn last_part_start(names: &Names, text: &[u8], earliest: usize) -> usize {
+pub fn last_part_start(names: &Names, text: &[u8], earliest: usize) -> usize {
     let places = (earliest..text.len()).step_by(STEP_BYTES);
     first_safe_place(names, text, 0..text.len(), places).unwrap_or(text.len())
 }

@@ -243,7 +243,7 @@ impl FieldsBuf {
     /// Appends a scalar of this `kind`, whose encoding is `bytes`, without the limits of an array
     /// or map.
     #[inline(always)]
-    pub(crate) fn push_encoded(&mut self, name: &[u8], kind: Kind, bytes: &[u8]) {
+    pub fn push_encoded(&mut self, name: &[u8], kind: Kind, bytes: &[u8]) {
         let name = &name[..name.len().min(u16::MAX.into())];
         let bytes = &bytes[..bytes.len().min(VALUE_BYTES_MAX)];
         self.bytes.push_all(kind.head(name.len(), bytes.len()), name, bytes);

@@ -7,7 +7,7 @@
 //!         map: fields   array: fields with empty names
 //! ```
 
-mod buffer;
+pub(crate) mod buffer;
 mod parse;
 #[cfg(test)]
 #[cfg(not(miri))]
@@ -113,7 +113,7 @@ impl<'a> Value<'a> {
 
     /// Calls `take` with the encoded value.
     #[inline(always)]
-    pub(crate) fn with_encoded<R>(&self, take: impl FnOnce(&[u8]) -> R) -> R {
+    pub fn with_encoded<R>(&self, take: impl FnOnce(&[u8]) -> R) -> R {
         let mut word = None;
         take(match self {
             Value::String(bytes) | Value::Bytes(bytes) => bytes,
@@ -146,7 +146,7 @@ impl<'a> Value<'a> {
     /// Appends the value as text, for outputs without typed attributes. Scalars are written as Rust
     /// displays them, and arrays and maps as JSON.
     #[inline]
-    pub(crate) fn write_text(&self, out: &mut Text) {
+    pub fn write_text(&self, out: &mut Text) {
         match *self {
             Value::String(bytes) | Value::Bytes(bytes) => out.push(bytes),
             Value::Null => out.push(b"null"),
@@ -260,7 +260,7 @@ impl<'a> Fields<'a> {
     /// Iterates over the name and the binary encoding of each value. For a string, that encoding is
     /// just its bytes.
     #[inline]
-    pub(crate) fn pairs(mut self) -> impl Iterator<Item = (&'a [u8], &'a [u8])> + Clone {
+    pub fn pairs(mut self) -> impl Iterator<Item = (&'a [u8], &'a [u8])> + Clone {
         std::iter::from_fn(move || self.next_encoded().map(|(name, _, value)| (name, value)))
     }
 

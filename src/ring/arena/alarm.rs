@@ -14,7 +14,7 @@ use crate::record::Severity;
 
 /// Which records wake the consumers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Alarm {
+pub enum Alarm {
     Off,
     /// None, but the permits stay as for `Errors`, so that an ERROR does not invalidate them.
     Muted,

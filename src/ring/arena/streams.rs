@@ -15,12 +15,14 @@ use crate::sys::sync::mutex::Mutex;
 
 /// A set of streams, with a bit for each.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct StreamSet(pub(super) u64);
+pub struct StreamSet(pub(super) u64);
 const _: () = assert!(layout::STREAMS_MAX <= u64::BITS as usize);
 
 impl StreamSet {
-    pub(crate) const NONE: Self = Self(0);
-    pub(crate) const ALL: Self = Self(u64::MAX);
+    /// No stream.
+    pub const NONE: Self = Self(0);
+    /// Every stream.
+    pub const ALL: Self = Self(u64::MAX);
 
     /// Returns the set of streams with IDs below `count` for which `is_member` holds.
     pub(crate) fn matching(count: usize, is_member: impl Fn(StreamId) -> bool) -> Self {
@@ -32,14 +34,15 @@ impl StreamSet {
         Self(self.0 | other.0)
     }
 
-    pub(crate) fn contains(self, stream: StreamId) -> bool {
+    /// Returns whether `stream` is in the set.
+    pub fn contains(self, stream: StreamId) -> bool {
         self.0.wrapping_shr(stream.0.into()) & 1 == 1
     }
 }
 
 /// The log calls that are refused because a spool is nearly full.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Admission {
+pub struct Admission {
     /// The streams that refuse some records.
     pub limited: StreamSet,
     /// The lowest severity that the `limited` streams accept.

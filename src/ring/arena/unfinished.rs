@@ -5,9 +5,7 @@
 //!
 //! Invariant: the copy is cleared before one of its records is logged, so none is sent twice.
 
-use std::sync::atomic::AtomicU64;
-#[cfg(feature = "cli")]
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use crate::ring::arena::Arena;
 use crate::ring::layout::unfinished::{
@@ -35,7 +33,6 @@ pub(crate) struct Unfinished<'a> {
     pub(super) arena: &'a Arena,
 }
 
-#[cfg(feature = "cli")]
 impl Unfinished<'_> {
     /// The most bytes that are kept, as [`Slice::bytes`] counts them.
     pub(crate) const BYTES_MAX: usize = CHUNKS_MAX * CHUNK_PAYLOAD_BYTES;

@@ -88,7 +88,6 @@ pub(crate) fn waiting_records(path: &Path, instance: InstanceId) -> Option<u64> 
 
 /// Returns when the oldest of the [`waiting_records`] was logged, in Unix milliseconds. Returns
 /// `None` if there is none, or if the arena does not tell.
-#[cfg(feature = "cli")]
 pub(crate) fn waiting_since_ms(path: &Path, instance: InstanceId) -> Option<u64> {
     let rings = DeadRings::open(path, instance)?;
     let anchor = rings.arena.time_anchor()?;
@@ -103,7 +102,6 @@ pub(crate) fn waiting_since_ms(path: &Path, instance: InstanceId) -> Option<u64>
 
 /// Returns the numbers of the records that the slot of `instance` had spooled but not resolved,
 /// according to the arena at `path`. Returns `None` if that is unreadable, or another instance's.
-#[cfg(feature = "cli")]
 pub(crate) fn unresolved_records(
     path: &Path,
     instance: InstanceId,

@@ -22,7 +22,7 @@ const LEVEL: i32 = 9;
 
 /// How an attempt to compress a segment ended. Except with `Compressed`, it has changed nothing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Outcome {
+pub enum Outcome {
     /// The segment is compressed or empty, now or since an earlier attempt.
     Compressed,
     /// The segment has invalid bytes, which compression would discard.
@@ -33,7 +33,7 @@ pub(crate) enum Outcome {
 
 /// Compresses the segment at `path`, which must not get further batches. It keeps its modification
 /// time, by which retention and readers judge its age. `go_on` is asked before each write.
-pub(crate) fn compress(path: &Path, mut go_on: impl FnMut() -> bool) -> io::Result<Outcome> {
+pub fn compress(path: &Path, mut go_on: impl FnMut() -> bool) -> io::Result<Outcome> {
     let Some((reader, original)) = layout::unless_deleted(SegmentReader::open_with_metadata(path))?
     else {
         return Ok(Outcome::Abandoned);

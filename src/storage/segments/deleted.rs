@@ -35,11 +35,11 @@ const RANGES_MAX: usize = 2 * INSTANCES_MAX;
 const FILE_BYTES_MAX: usize = 168 * INSTANCES_MAX;
 
 /// Record numbers by instance, in any order. The ranges may overlap.
-pub(crate) type RecordRanges = BTreeMap<InstanceId, Vec<Range<u64>>>;
+pub type RecordRanges = BTreeMap<InstanceId, Vec<Range<u64>>>;
 
 /// The contents of the file named `deleted` in a receiver's directory.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Deleted {
+pub struct Deleted {
     /// The time that retention has reached, in Unix milliseconds.
     pub before_ms: Option<i64>,
     /// Least recently updated first.
@@ -48,12 +48,12 @@ pub(crate) struct Deleted {
 
 impl Deleted {
     /// Returns the path of the file in `dir`.
-    pub(crate) fn path(dir: &Path) -> PathBuf {
+    pub fn path(dir: &Path) -> PathBuf {
         dir.join(FILE_NAME)
     }
 
     /// Reads the file in `dir`. A missing file yields an empty list.
-    pub(crate) fn read(dir: &Path) -> io::Result<Self> {
+    pub fn read(dir: &Path) -> io::Result<Self> {
         let options = &mut OpenOptions::new();
         let file = match file::open_private(&Self::path(dir), options.read(true)) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Self::default()),
@@ -66,7 +66,7 @@ impl Deleted {
     }
 
     /// Parses the text of the file, and ignores what is invalid.
-    pub(crate) fn parse(text: &str) -> Self {
+    pub fn parse(text: &str) -> Self {
         let parse = |line: &str| {
             let (instance, items) = line.split_once(' ')?;
             Some((InstanceId::parse(instance)?, items.split(' ').filter_map(parse_item).collect()))
@@ -78,7 +78,7 @@ impl Deleted {
     }
 
     /// Notes that `records` are about to be deleted.
-    pub(crate) fn add(&mut self, mut records: RecordRanges) {
+    pub fn add(&mut self, mut records: RecordRanges) {
         for (instance, known) in &mut self.instances {
             if let Some(ranges) = records.get_mut(instance) {
                 ranges.append(known);
@@ -98,13 +98,14 @@ impl Deleted {
         }
     }
 
-    pub(crate) fn into_records(self) -> RecordRanges {
+    /// Returns the numbers of the deleted records.
+    pub fn into_records(self) -> RecordRanges {
         self.instances.into_iter().collect()
     }
 
     /// Replaces the file atomically and durably. Call it before deleting a segment, or else a
     /// crash leaves its records unaccounted for.
-    pub(crate) fn write(&self, dir: &Path) -> io::Result<()> {
+    pub fn write(&self, dir: &Path) -> io::Result<()> {
         let fresh = dir.join(NEW_FILE_NAME);
         let options = &mut OpenOptions::new();
         let file = open_private(&fresh, options.write(true).create(true).truncate(true))?;

@@ -6,7 +6,8 @@ use crate::batch::Header;
 use crate::storage::segments::compressed::Block;
 
 /// A part of a segment that has been read, but not decompressed.
-pub(crate) enum Piece {
+#[allow(missing_docs, reason = "the variants describe their fields")]
+pub enum Piece {
     /// A valid batch of an uncompressed segment.
     Batch { position: u64, header: Header, bytes: Vec<u8> },
     /// The batches of a compressed segment's block that start at `positions`.
@@ -18,7 +19,7 @@ pub(crate) enum Piece {
 }
 
 /// What the header of a batch or block says. A batch's checksum is not verified for it.
-pub(crate) struct Outline {
+pub struct Outline {
     /// The position at which the next piece starts.
     pub end: u64,
     /// The Kafka offset after the last record.
@@ -29,7 +30,7 @@ pub(crate) struct Outline {
 
 impl Piece {
     /// Returns the position at which the next piece starts.
-    pub(crate) fn end(&self) -> u64 {
+    pub fn end(&self) -> u64 {
         match self {
             Piece::Batch { position, bytes, .. } => position + bytes.len() as u64,
             Piece::Block { positions, .. } => positions.end,

@@ -24,18 +24,20 @@ const RENAMED_OR_DELETED: &str =
 
 /// How far a record's time may be ahead of its segment's modification time, unless the segment has
 /// an `.ahead` file.
-pub(crate) const CLOCK_SKEW_MAX: Duration = Duration::from_secs(3600);
+pub const CLOCK_SKEW_MAX: Duration = Duration::from_secs(3600);
 
 /// A writable segment. Its file can be closed to save descriptors, and is reopened on demand.
 #[derive(Debug)]
 pub(crate) struct Segment {
     path: PathBuf,
+    #[cfg_attr(not(feature = "receiver"), expect(dead_code))]
     base_offset: u64,
     bytes: u64,
     file: Option<Descriptor<File>>,
     /// Offsets that were appended since the last sync.
     unsynced: Option<Range<u64>>,
     /// Records up to this time, in Unix milliseconds, need no new `.ahead` file.
+    #[cfg_attr(not(feature = "receiver"), expect(dead_code))]
     covered_until_ms: i64,
 }
 
@@ -81,6 +83,44 @@ impl Segment {
         Ok(())
     }
 
+    /// Syncs the appended data. Call [`Segment::mark_synced`] once the directory entry is durable
+    /// too.
+    pub(crate) fn sync_bytes(&mut self) -> io::Result<()> {
+        if self.unsynced.is_some() {
+            self.open()?.sync_data()?;
+        }
+        Ok(())
+    }
+
+    /// Records that all appended batches are durable.
+    pub(crate) fn mark_synced(&mut self) {
+        self.unsynced = None;
+    }
+
+    /// Returns whether the open file is still at its path, that is, not renamed or deleted.
+    pub(crate) fn is_in_place(&self) -> bool {
+        let Some(Ok(file)) = self.file.as_ref().map(Descriptor::get) else { return false };
+        let Ok(ours) = file.metadata() else { return false };
+        let Ok(found) = std::fs::symlink_metadata(&self.path) else { return false };
+        ours.dev() == found.dev() && ours.ino() == found.ino()
+    }
+
+    fn open(&mut self) -> io::Result<&File> {
+        let file = match self.file.take() {
+            Some(file) => file,
+            None => {
+                let mut file = open_private(&self.path, OpenOptions::new().write(true))?;
+                file.seek(SeekFrom::Start(self.bytes))?;
+                Descriptor::new(file)
+            }
+        };
+        self.file.insert(file).get()
+    }
+}
+
+/// What only a receiver needs, and dead letters do not.
+#[cfg(feature = "receiver")]
+impl Segment {
     /// Creates an `.ahead` marker file next to the segment if `time_ms`, the latest time in the
     /// batch that was just appended, is too far in the future. Readers that look for a time skip
     /// older segments without one.
@@ -101,20 +141,6 @@ impl Segment {
         if open_private(&layout::ahead_path(&self.path), options.write(true).create(true)).is_ok() {
             self.covered_until_ms = i64::MAX;
         }
-    }
-
-    /// Syncs the appended data. Call [`Segment::mark_synced`] once the directory entry is durable
-    /// too.
-    pub(crate) fn sync_bytes(&mut self) -> io::Result<()> {
-        if self.unsynced.is_some() {
-            self.open()?.sync_data()?;
-        }
-        Ok(())
-    }
-
-    /// Records that all appended batches are durable.
-    pub(crate) fn mark_synced(&mut self) {
-        self.unsynced = None;
     }
 
     /// Creates a `.doubt` marker file next to the segment after a failed sync. The kernel may now
@@ -163,26 +189,6 @@ impl Segment {
     /// Returns the offsets that were appended since the last sync.
     pub(crate) fn unsynced(&self) -> Option<Range<u64>> {
         self.unsynced.clone()
-    }
-
-    /// Returns whether the open file is still at its path, that is, not renamed or deleted.
-    pub(crate) fn is_in_place(&self) -> bool {
-        let Some(Ok(file)) = self.file.as_ref().map(Descriptor::get) else { return false };
-        let Ok(ours) = file.metadata() else { return false };
-        let Ok(found) = std::fs::symlink_metadata(&self.path) else { return false };
-        ours.dev() == found.dev() && ours.ino() == found.ino()
-    }
-
-    fn open(&mut self) -> io::Result<&File> {
-        let file = match self.file.take() {
-            Some(file) => file,
-            None => {
-                let mut file = open_private(&self.path, OpenOptions::new().write(true))?;
-                file.seek(SeekFrom::Start(self.bytes))?;
-                Descriptor::new(file)
-            }
-        };
-        self.file.insert(file).get()
     }
 }
 

@@ -23,7 +23,7 @@ const LINES_MAX: usize = 4_096;
 /// The interval between two writes.
 const INTERVAL_MS: i64 = 1_000;
 /// A receiver that has not written for this long is down.
-pub(crate) const PAUSE_MS_MAX: i64 = 5_000;
+pub const PAUSE_MS_MAX: i64 = 5_000;
 
 /// The line of the present stretch.
 struct Line {
@@ -31,24 +31,26 @@ struct Line {
     times: Range<i64>,
 }
 
-pub(crate) struct UptimeWriter {
+/// Records the periods in which a receiver can store.
+pub struct UptimeWriter {
     dir: PathBuf,
     line: Option<Line>,
 }
 
 impl UptimeWriter {
-    pub(crate) fn new(receiver_dir: &Path) -> Self {
+    /// Creates the writer for a receiver's directory.
+    pub fn new(receiver_dir: &Path) -> Self {
         Self { dir: receiver_dir.to_owned(), line: None }
     }
 
     /// Like [`UptimeWriter::write`], but does nothing soon after the last write.
-    pub(crate) fn poll(&mut self, now_ms: i64) -> io::Result<()> {
+    pub fn poll(&mut self, now_ms: i64) -> io::Result<()> {
         let is_recent = |line: &Line| (0..INTERVAL_MS).contains(&(now_ms - line.times.end));
         if self.line.as_ref().is_some_and(is_recent) { Ok(()) } else { self.write(now_ms) }
     }
 
     /// Notes that the receiver is up at `now_ms`.
-    pub(crate) fn write(&mut self, now_ms: i64) -> io::Result<()> {
+    pub fn write(&mut self, now_ms: i64) -> io::Result<()> {
         let options = &mut OpenOptions::new();
         let mut file = open_private(&self.dir.join(FILE_NAME), options.write(true).create(true))?;
 
@@ -81,7 +83,7 @@ fn text(times: &Range<i64>) -> String {
 }
 
 /// Returns when the receiver of `receiver_dir` was up. Earlier versions did not record that.
-pub(crate) fn read(receiver_dir: &Path) -> io::Result<Vec<Range<i64>>> {
+pub fn read(receiver_dir: &Path) -> io::Result<Vec<Range<i64>>> {
     let opened = file::open_private(&receiver_dir.join(FILE_NAME), OpenOptions::new().read(true));
     let mut bytes = Vec::new();
     if let Some(file) = layout::unless_deleted(opened)? {

@@ -11,11 +11,12 @@ use crate::storage::slots::{fallback, pointers, private_root};
 /// The directory from which a client's roots follow, apart from a `spool.dir`. Clients with
 /// different bases keep their slots apart, even if they have the same name.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Base {
+pub enum Base {
     /// Each run chooses a [`Place`](super::Place).
     Default,
     /// `ring.dir`, or shared memory for a client that has no use for the other default roots.
     RingDir(PathBuf),
+    /// `state.dir`.
     StateDir(PathBuf),
 }
 
@@ -34,14 +35,13 @@ impl Base {
     }
 
     /// Returns the base for a directory that the user has passed to a tool.
-    #[cfg(feature = "cli")]
-    pub(crate) fn of_dir(dir: &Path) -> Self {
+    pub fn of_dir(dir: &Path) -> Self {
         if dir == default_root() { Self::Default } else { Self::StateDir(dir.to_owned()) }
     }
 
     /// Lists the roots in which any run with this base may have left a spool, because circumstances
     /// change between runs. The first is the usual root of the rings.
-    pub(crate) fn roots(&self) -> Vec<PathBuf> {
+    pub fn roots(&self) -> Vec<PathBuf> {
         match self {
             Self::Default => {
                 let on_disks = [Some(pointers::own_dir()), Environment::get().state_root.clone()];
@@ -69,7 +69,7 @@ impl Base {
 
 /// Lists the spool roots that earlier runs with other options have had. A client warns of their
 /// backlogs, but does not adopt them.
-pub(crate) fn former_roots(settings: &Settings) -> Vec<PathBuf> {
+pub fn former_roots(settings: &Settings) -> Vec<PathBuf> {
     let base = Base::of(settings);
     let is_state_dir = matches!(base, Base::StateDir(_));
     if !has_server(settings) {

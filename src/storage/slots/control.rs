@@ -28,7 +28,7 @@ use crate::sys::time::uptime;
 /// The name of the file through which commands such as `logdrive level` send requests to an
 /// application's running processes. It is in `<root>/<name>`, outside any slot, so processes that
 /// start later see it too.
-pub(crate) const CONTROL_FILE: &str = "@control";
+pub const CONTROL_FILE: &str = "@control";
 const HEADER: &str = "logdrive-control 1";
 const UNKNOWN_BOOT: &str = "-";
 const FILE_BYTES_MAX: u64 = 16 << 10;
@@ -37,10 +37,12 @@ const FILE_BYTES_MAX: u64 = 16 << 10;
 /// `@control` file. It is a temporary setting such as a level, or a one-time action such as sending
 /// the flight recorder's records.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Request {
+pub struct Request {
     /// The name of the setting or action. Readers ignore keys that they do not know.
     pub key: String,
+    /// When it begins to apply, as time since the boot.
     pub from: Duration,
+    /// When it ends, likewise.
     pub until: Duration,
     /// The value of the setting, which must not contain a line break.
     pub value: String,
@@ -49,11 +51,12 @@ pub(crate) struct Request {
 impl Request {
     /// Returns a string that identifies this request. A process lists it in its statistics file
     /// once it has applied the request, which confirms that to the waiting command.
-    pub(crate) fn id(&self) -> String {
+    pub fn id(&self) -> String {
         format!("{}@{}", self.key, self.from.as_nanos())
     }
 
-    pub(crate) fn is_active(&self, now: Duration) -> bool {
+    /// Returns whether the request applies at `now`.
+    pub fn is_active(&self, now: Duration) -> bool {
         (self.from..self.until).contains(&now)
     }
 
@@ -73,7 +76,7 @@ impl Request {
 /// # Errors
 ///
 /// Fails if the file is damaged, or if a user other than `user` and root could have written it.
-pub(crate) fn read(path: &Path, user: u32) -> io::Result<Vec<Request>> {
+pub fn read(path: &Path, user: u32) -> io::Result<Vec<Request>> {
     // Without a file, a lack of descriptors or of permissions is not worth a warning.
     if path.symlink_metadata().is_err() {
         return Ok(Vec::new());
@@ -118,8 +121,8 @@ fn decode(text: &str, boot: Option<&str>) -> Result<Vec<Request>, &'static str> 
     lines.map(|line| Request::parse(line).ok_or("a line is malformed")).collect()
 }
 
-#[cfg(any(test, feature = "cli"))]
-pub(crate) fn encode(requests: &[Request], boot: Option<&str>) -> String {
+/// Returns the text of a control file with `requests`, which is valid during the boot `boot`.
+pub fn encode(requests: &[Request], boot: Option<&str>) -> String {
     let mut text = format!("{HEADER}\nboot {}\n", boot.unwrap_or(UNKNOWN_BOOT));
     for Request { key, from, until, value } in requests {
         text += &format!("{key} {} {} {value}\n", from.as_nanos(), until.as_nanos());

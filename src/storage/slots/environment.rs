@@ -67,7 +67,7 @@ impl Environment {
 }
 
 /// Returns the directory that systemd has made for `StateDirectory=`, or the first of several.
-pub(crate) fn state_directory() -> Option<PathBuf> {
+pub fn state_directory() -> Option<PathBuf> {
     let dirs = std::env::var_os("STATE_DIRECTORY")?;
     std::env::split_paths(&dirs).next().filter(|dir| dir.is_absolute())
 }

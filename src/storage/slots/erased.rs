@@ -12,8 +12,9 @@ use crate::storage::slots::{FoundSlot, Owner, Slot, pointers, private_root};
 
 /// A slot of which only the backlog marker is left.
 #[derive(Clone)]
-pub(crate) struct Erased {
-    pub(crate) slot: FoundSlot,
+pub struct Erased {
+    /// What is still known of the slot.
+    pub slot: FoundSlot,
     marker: PathBuf,
 }
 
@@ -48,7 +49,7 @@ impl Erased {
     }
 
     /// Creates the slot again, as an orphan without records.
-    pub(crate) fn restore(&self) -> io::Result<()> {
+    pub fn restore(&self) -> io::Result<()> {
         // Anybody can create these directories, and a backlog marker names a path and a server.
         if !self.marker.ancestors().skip(1).take(2).all(private_root::is_private) {
             return Err(io::ErrorKind::PermissionDenied.into());
@@ -85,16 +86,14 @@ pub(crate) fn restore(name: &str, rings: &[PathBuf]) {
 }
 
 /// Lists the erased slots of the user whose directory of pointers is `dir`.
-#[cfg(feature = "cli")]
-pub(crate) fn erased_in(dir: &Path) -> Vec<Erased> {
+pub fn erased_in(dir: &Path) -> Vec<Erased> {
     let markers = pointers::paths_in(&dir.join(super::backlog_markers::MARKERS_DIR));
     markers.iter().filter_map(|marker| Erased::read(marker)).collect()
 }
 
 /// Lists the ring roots that the backlog markers of the same user name, whether or not their slots
 /// are erased.
-#[cfg(feature = "cli")]
-pub(crate) fn marked_roots(dir: &Path) -> Vec<PathBuf> {
+pub fn marked_roots(dir: &Path) -> Vec<PathBuf> {
     let markers = pointers::paths_in(&dir.join(super::backlog_markers::MARKERS_DIR));
     let slots = markers.iter().filter_map(|marker| read_names(marker).ok());
     slots.filter_map(|(slot, _)| Some(application_dir(&slot).parent()?.to_owned())).collect()
@@ -105,7 +104,7 @@ mod tests {
     use std::fs::{self, File};
 
     use super::*;
-    use crate::storage::slots::find;
+    use crate::storage::slots::inventory::found::find;
     use crate::sys::fs::file;
 
     const INSTANCE: InstanceId = InstanceId([0xab; 16]);

@@ -11,7 +11,6 @@ use std::path::{Path, PathBuf};
 use crate::primitives::checksum::crc32c;
 use crate::storage::slots::inventory::Scan;
 use crate::storage::slots::roots::default_root;
-#[cfg(feature = "cli")]
 use crate::storage::slots::{FoundSlot, Owners, StatsFileReader, search};
 
 /// No application's name starts with `@`.
@@ -24,15 +23,14 @@ pub(crate) fn root_of(state_dir: &Path) -> PathBuf {
 }
 
 /// Lists the fallback roots in `root`. Only a user's default root has any.
-pub(crate) fn roots_in(scan: &Scan, root: &Path) -> Vec<PathBuf> {
+pub fn roots_in(scan: &Scan, root: &Path) -> Vec<PathBuf> {
     let listing = scan.listing(root);
     listing.texts().filter(|name| name.starts_with(PREFIX)).map(|name| root.join(name)).collect()
 }
 
 /// Lists the slots that release 0.2.5 has put into the default root itself, in place of
 /// `state_dir`. Only their last statistics tell them from those of other instances.
-#[cfg(feature = "cli")]
-pub(crate) fn find_in_default_root(state_dir: &Path) -> Vec<FoundSlot> {
+pub fn find_in_default_root(state_dir: &Path) -> Vec<FoundSlot> {
     let root = default_root();
     if root == state_dir {
         return Vec::new();

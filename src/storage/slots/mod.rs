@@ -33,44 +33,38 @@ use std::path::{Path, PathBuf};
 use thiserror::Error;
 
 mod backlog_markers;
-mod base;
+pub(crate) mod base;
 mod cleanup;
 pub(crate) mod control;
 mod default_disk;
-mod environment;
+pub(crate) mod environment;
 pub(crate) mod erased;
 pub(crate) mod fallback;
 mod files;
-mod inventory;
+pub(crate) mod inventory;
 mod listing;
 mod location;
 mod loss_files;
 mod notes;
-mod place;
+pub(crate) mod place;
 pub(crate) mod pointers;
 mod private_root;
 pub(crate) mod program;
-mod roots;
+pub(crate) mod roots;
 mod scan_throttle;
-mod slot;
-mod slot_dirs;
-mod sources;
-mod stats_file;
+pub(crate) mod slot;
+pub(crate) mod slot_dirs;
+pub(crate) mod sources;
+pub(crate) mod stats_file;
 pub(crate) mod volume;
 mod workers;
 
 pub(crate) use base::{Base, former_roots, has_server};
 pub(crate) use default_disk::{DefaultDisk, sync_slot};
 pub(crate) use environment::Platform;
-#[cfg(feature = "cli")]
-pub(crate) use environment::state_directory;
 pub(crate) use inventory::contents::{COUNTED_BYTES_MAX, Contents};
-#[cfg(feature = "cli")]
-pub(crate) use inventory::foreign::find_unreadable;
 pub(crate) use inventory::foreign::{ForeignBacklog, find_foreign, other_user};
-#[cfg(feature = "cli")]
-pub(crate) use inventory::found::find_by;
-pub(crate) use inventory::found::{FoundSlot, Owner, Owners, find, search};
+pub(crate) use inventory::found::{FoundSlot, Owner, Owners, search};
 pub(crate) use inventory::repair::{make_slots_of_lost_rings, remove_unfinished};
 #[cfg(test)]
 pub(crate) use inventory::tests::assumed as assumed_inventory;
@@ -78,8 +72,6 @@ pub(crate) use inventory::{Entry, Inventory, Scan, claim};
 pub(crate) use location::Location;
 pub(crate) use loss_files::FIRST_REPORTED_SUBJECT;
 pub(crate) use place::{Place, give_up_disk, has_given_up_disk};
-#[cfg(feature = "cli")]
-pub(crate) use place::{default_ring_roots, may_have_rings_on_disk};
 pub(crate) use program::Program;
 pub(crate) use roots::{
     arenas_beside, check_chosen, check_usable, default_root, grown_arena_bytes, is_abandoned,
@@ -88,9 +80,7 @@ pub(crate) use roots::{
 pub(crate) use scan_throttle::{ScanThrottle, claim_warning};
 pub(crate) use slot::{Slot, is_made};
 pub(crate) use slot_dirs::{Fallback, SlotDirs, has_orphans, may_create_rings, needs_recovery};
-pub(crate) use sources::{SourcesDir, keep_positions};
-#[cfg(feature = "cli")]
-pub(crate) use stats_file::{ENDED_DIR, ENDED_MAX};
+pub(crate) use sources::keep_positions;
 pub(crate) use stats_file::{StatsFileReader, StatsFileWriter};
 
 /// The reason why a slot could not be created.

@@ -68,15 +68,15 @@ pub(super) const BYTES_MAX: u64 = 1 << 20;
 
 /// What a slot says about the run that created it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Notes {
+pub struct Notes {
     /// Whether the process that created the slot has ended, so that any owner has adopted it.
-    pub(crate) is_adopted: bool,
+    pub is_adopted: bool,
     /// Whether the slot was restored from its backlog marker, or a power failure has emptied these
     /// notes.
-    pub(crate) is_erased: bool,
+    pub is_erased: bool,
     /// Whether the slot has only the loss reports of a discarded backlog. Any destination may take
     /// those, since their own is often the reason for discarding.
-    pub(crate) is_discarded: bool,
+    pub is_discarded: bool,
     /// Whether the rings may hold records that the spool lacks. That ends when the client closes,
     /// or when recovery has read them.
     pub(super) has_open_rings: bool,
@@ -94,14 +94,14 @@ pub(crate) struct Notes {
     /// Covers the spooled records that were neither delivered nor reported as lost.
     pub(super) pending: Range<u64>,
     /// The settings with which that process encoded its records (see `config::writer_settings`).
-    pub(crate) settings: Option<String>,
+    pub settings: Option<String>,
     /// The program that has written the records, if its client had no `name`.
-    pub(crate) program: Option<Program>,
+    pub program: Option<Program>,
     /// How to reach the slot's destination (see `config::StoredUrl`).
-    pub(crate) url: Option<String>,
+    pub url: Option<String>,
     /// `None` if the destination had no key, if the slot has no records left for the key to guard,
     /// or if it is older than release 0.3.0.
-    pub(crate) key: Option<KeyHash>,
+    pub key: Option<KeyHash>,
     /// Whether the server has refused that key, and not accepted it since.
     pub(crate) is_key_refused: bool,
     /// The other destinations of the same client.

@@ -27,16 +27,20 @@ static HAS_DISK_FAILED: AtomicBool = AtomicBool::new(false);
 
 /// A row of the table above.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Place {
+pub enum Place {
+    /// The directory that systemd gives the service.
     StateDirectory,
+    /// Shared memory, for want of a disk.
     SharedMemory(Reason),
+    /// `/var/tmp` in a container.
     Container,
+    /// `/var/tmp` on a host.
     Host,
 }
 
 /// Why the spool is not on a disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Reason {
+pub enum Reason {
     /// The container's file system ends with it, but its shared memory does not.
     OutlivesContainer,
     /// systemd removes `/var/tmp` when the unit stops.
@@ -50,8 +54,7 @@ pub(crate) enum Reason {
 }
 
 impl Reason {
-    #[cfg(feature = "cli")]
-    pub(crate) fn text(self) -> &'static str {
+    pub fn text(self) -> &'static str {
         match self {
             Self::OutlivesContainer => "that outlasts this container's own file system",
             Self::PrivateTmp => "systemd removes this unit's /var/tmp at each stop",
@@ -132,15 +135,13 @@ pub(super) fn is_nearly_full(system: &FileSystem) -> bool {
 }
 
 /// Returns whether the default root on the disk may hold rings too.
-#[cfg(feature = "cli")]
-pub(crate) fn may_have_rings_on_disk() -> bool {
+pub fn may_have_rings_on_disk() -> bool {
     Environment::get().platform == Platform::Container
 }
 
 /// Returns where a client of this user that starts now has its rings, if it sets no directory.
 /// That depends on whether it has a server.
-#[cfg(feature = "cli")]
-pub(crate) fn default_ring_roots() -> Vec<PathBuf> {
+pub fn default_ring_roots() -> Vec<PathBuf> {
     let is_on_disk = may_have_rings_on_disk() && Place::current() == Place::Container;
     std::iter::once(super::default_root()).chain(is_on_disk.then(pointers::own_dir)).collect()
 }

@@ -22,7 +22,7 @@ use crate::sys::fs::file;
 use crate::sys::fs::owner::DEFAULT_DIR_PREFIX;
 
 /// The parent of each user's directory of pointers.
-pub(crate) const PARENT: &str = "/var/tmp";
+pub const PARENT: &str = "/var/tmp";
 /// The most pointers that a user has, and the most backlog markers.
 const POINTERS_MAX: usize = 256;
 /// How many of them remain after a cleanup, so that few starts need one.
@@ -31,17 +31,19 @@ const KEPT_MAX: usize = POINTERS_MAX * 3 / 4;
 const REFRESH_INTERVAL: Duration = Duration::from_secs(24 * 3600);
 
 /// Returns the directory of this user's pointers, which is also its default root on a disk.
-pub(crate) fn own_dir() -> PathBuf {
+pub fn own_dir() -> PathBuf {
     Path::new(PARENT).join(format!("{DEFAULT_DIR_PREFIX}-{}", file::effective_user()))
 }
 
 /// The directories of a client that has a `spool.dir`. With `state.dir`, both are the same.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Pointer {
+pub struct Pointer {
     /// The client's `name`.
-    pub(crate) name: String,
-    pub(crate) ring: PathBuf,
-    pub(crate) spool: PathBuf,
+    pub name: String,
+    /// The client's ring root.
+    pub ring: PathBuf,
+    /// Its spool root.
+    pub spool: PathBuf,
 }
 
 impl Pointer {
@@ -74,8 +76,7 @@ impl Pointer {
 }
 
 /// Lists the pointers in `dir`.
-#[cfg(feature = "cli")]
-pub(crate) fn list(dir: &Path) -> Vec<Pointer> {
+pub fn list(dir: &Path) -> Vec<Pointer> {
     paths_in(dir).iter().filter_map(|path| Pointer::read(path)).collect()
 }
 
@@ -158,7 +159,6 @@ impl PointerWriter {
 }
 
 #[cfg(test)]
-#[cfg(feature = "cli")]
 mod tests {
     use super::*;
 

@@ -15,7 +15,7 @@ const RELEASES_DIR: &str = "releases";
 
 /// The identity of a program, as a slot stores it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Program {
+pub struct Program {
     /// The file name without its version, in printable ASCII.
     name: String,
     /// The checksum of the directory and the name.
@@ -56,7 +56,7 @@ impl Program {
         is_valid.then(|| Self { name: name.to_owned(), checksum })
     }
 
-    pub(crate) fn name(&self) -> &str {
+    pub fn name(&self) -> &str {
         &self.name
     }
 }

@@ -167,7 +167,7 @@ pub(super) fn roots_below(dir: &Path, name: &str) -> Vec<PathBuf> {
 }
 
 /// Returns the spool root above `dir`, if `dir` is an application, `@slots` or slot directory.
-pub(crate) fn root_above(dir: &Path) -> Option<&Path> {
+pub fn root_above(dir: &Path) -> Option<&Path> {
     let is_part = |name: &OsStr| {
         name == SLOTS_DIR || name.to_str().is_some_and(|name| InstanceId::parse(name).is_some())
     };
@@ -180,7 +180,7 @@ pub(crate) fn root_above(dir: &Path) -> Option<&Path> {
 
 /// Returns the default root directory in shared memory. It is a per-user directory in `/dev/shm` if
 /// that is a tmpfs, and otherwise in the temporary directory.
-pub(crate) fn default_root() -> PathBuf {
+pub fn default_root() -> PathBuf {
     let shared_memory = Path::new("/dev/shm");
     let is_tmpfs = FileSystem::of(shared_memory).is_ok_and(|system| system.is_tmpfs());
     let parent = if is_tmpfs { shared_memory.to_owned() } else { std::env::temp_dir() };

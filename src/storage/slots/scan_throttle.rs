@@ -84,7 +84,7 @@ mod tests {
     fn one_process_warns_in_each_interval() {
         let dir = tempfile::tempdir().unwrap();
         let slot = SlotDirs::new(Some(dir.path()), None, "test").create().unwrap();
-        let found = crate::storage::slots::find(dir.path()).unwrap().remove(0);
+        let found = crate::storage::slots::inventory::found::find(dir.path()).unwrap().remove(0);
         let claim =
             |kind, hours: u64| claim_warning(&found, kind, Duration::from_secs(hours * 3600));
         let claims = [claim("a", 1), claim("a", 1), claim("b", 1), claim("a", 0)];

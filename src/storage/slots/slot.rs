@@ -33,7 +33,7 @@ use crate::sys::process;
 
 /// A slot that this process owns. Its locks are released when it is dropped.
 #[derive(Debug)]
-pub(crate) struct Slot {
+pub struct Slot {
     pub(super) instance: InstanceId,
     /// The destination of the slot's records. `None` if it is unknown, for example because
     /// logdrive's first release created the slot, which did not record destinations.
@@ -102,7 +102,8 @@ impl Slot {
         self.ring_dir_error.as_ref().map(copy_of)
     }
 
-    pub(crate) fn instance(&self) -> InstanceId {
+    /// Returns the ID of the instance that the slot is for.
+    pub fn instance(&self) -> InstanceId {
         self.instance
     }
 
@@ -190,7 +191,6 @@ impl Slot {
     }
 
     /// Notes that the slot has only the loss reports of a discarded backlog.
-    #[cfg(feature = "cli")]
     pub(crate) fn note_discarded(&mut self) -> io::Result<()> {
         self.notes.is_discarded = true;
         self.save_notes()
@@ -481,7 +481,6 @@ impl Slot {
     }
 
     /// Removes the slot with its spool and arenas, even if they cannot be read.
-    #[cfg(feature = "cli")]
     pub(super) fn remove_with_content(mut self) -> io::Result<()> {
         self.remove_backlog_marker();
         for name in [UNREADABLE_ARENA_FILE, DAMAGED_ARENA_FILE] {
@@ -502,7 +501,7 @@ impl Slot {
     /// The spool directory goes last, because scans find the slot through it. A directory with
     /// unknown files is kept, and so is the whole slot if it has an unreadable arena or belongs to
     /// another user by now.
-    pub(crate) fn remove(mut self) -> io::Result<()> {
+    pub fn remove(mut self) -> io::Result<()> {
         self.remove_backlog_marker();
         if self.has_unreadable_arena() || self.is_denied() {
             return Ok(());
@@ -579,7 +578,7 @@ pub(super) fn unfinished_extension(owner: &str) -> String {
 }
 
 pub(super) fn random_instance() -> Result<InstanceId, SlotError> {
-    #[cfg(all(test, feature = "receiver"))]
+    #[cfg(test)]
     if let Some(instance) = crate::primitives::simulated::next_instance() {
         return Ok(instance);
     }

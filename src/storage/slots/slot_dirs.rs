@@ -42,7 +42,7 @@ pub(crate) enum Fallback {
 
 /// The directories that hold the slots of one application name.
 #[derive(Clone, Debug)]
-pub(crate) struct SlotDirs {
+pub struct SlotDirs {
     /// The root directory for arenas.
     pub ring: PathBuf,
     /// The root directory for spools, which may be the same as `ring`.
@@ -70,7 +70,7 @@ impl SlotDirs {
     /// Returns the locations of the slots of the application `name`. Arenas go under `ring_dir`,
     /// which defaults to a per-user directory, normally in `/dev/shm`. Spools go under `spool_dir`,
     /// which defaults to the same directory as the arenas.
-    pub(crate) fn new(ring_dir: Option<&Path>, spool_dir: Option<&Path>, name: &str) -> Self {
+    pub fn new(ring_dir: Option<&Path>, spool_dir: Option<&Path>, name: &str) -> Self {
         let ring = ring_dir.map_or_else(default_root, absolute);
         let spool = spool_dir.map_or_else(|| ring.clone(), absolute);
         Self {
@@ -88,7 +88,7 @@ impl SlotDirs {
     }
 
     /// Returns the directories of a client with `settings`.
-    pub(crate) fn of(settings: &Settings) -> Self {
+    pub fn of(settings: &Settings) -> Self {
         let base = Base::of(settings);
         let mut slot_dirs = Self::on(&base, settings);
         slot_dirs.client = settings.role.as_ref().map(|role| role.client.clone());
@@ -149,7 +149,7 @@ impl SlotDirs {
     }
 
     /// Returns whether the spool is on a disk that no option has named.
-    pub(crate) fn is_on_default_disk(&self) -> bool {
+    pub fn is_on_default_disk(&self) -> bool {
         self.place.and_then(Place::disk_root).is_some_and(|root| root == self.spool)
     }
 
@@ -272,8 +272,8 @@ impl SlotDirs {
         self.inventory(&Scan::default())
     }
 
-    /// Like [`SlotDirs::scan`], but reads only what `scan` has not read yet.
-    pub(crate) fn inventory(&self, scan: &Scan) -> Inventory {
+    /// Like `SlotDirs::scan`, but reads only what `scan` has not read yet.
+    pub fn inventory(&self, scan: &Scan) -> Inventory {
         let mut with_rings = self.locations();
         for (ring, spool) in &self.alternatives {
             let location = Location::new(ring, spool, &self.name);
@@ -296,7 +296,7 @@ impl SlotDirs {
     ///
     /// Failing to create a directory, as on a full or read-only disk, is not an error, because the
     /// application must still be able to start. [`Slot::maintain`] tries again later.
-    pub(crate) fn create(&self) -> Result<Slot, SlotError> {
+    pub fn create(&self) -> Result<Slot, SlotError> {
         let _lock = self.notes.has_worker().then(|| NumberLock::take(&self.location()));
         let destination = self.searcher.adopter.as_ref().map(|adopter| adopter.destination());
         let mut slot_dirs = self.with_free_worker();
@@ -461,7 +461,6 @@ impl SlotDirs {
     }
 
     /// Removes an orphan with all that it holds. Returns false if it cannot be adopted.
-    #[cfg(feature = "cli")]
     pub(crate) fn remove_with_content(
         &self,
         location: &Location,
@@ -487,7 +486,7 @@ impl SlotDirs {
     }
 
     /// Returns a writer for the statistics file of `instance`.
-    pub(crate) fn stats_writer(&self, instance: InstanceId) -> StatsFileWriter {
+    pub fn stats_writer(&self, instance: InstanceId) -> StatsFileWriter {
         StatsFileWriter::new(&self.ring.join(&self.name), instance)
     }
 

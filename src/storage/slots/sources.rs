@@ -25,38 +25,35 @@ const POSITIONS_BYTES_MAX: u64 = 48 << 20;
 
 /// The directory in which an application's sources keep their read positions.
 #[derive(Clone, Debug)]
-pub(crate) struct SourcesDir {
+pub struct SourcesDir {
     application_dir: PathBuf,
 }
 
 impl SourcesDir {
     /// Returns the `@sources` directory of the application that `slot` belongs to, in which the
     /// sidecar's read positions are saved.
-    pub(crate) fn of(slot: &Slot) -> Self {
+    pub fn of(slot: &Slot) -> Self {
         Self { application_dir: slot.application_dir().to_owned() }
     }
 
     /// Returns the directory that the slots of a client with `slot_dirs` will have.
-    #[cfg(feature = "cli")]
-    pub(crate) fn below(slot_dirs: &super::SlotDirs) -> Self {
+    pub fn below(slot_dirs: &super::SlotDirs) -> Self {
         Self { application_dir: slot_dirs.spool.join(&slot_dirs.name) }
     }
 
-    pub(crate) fn path(&self) -> PathBuf {
+    /// Returns the directory's path.
+    pub fn path(&self) -> PathBuf {
         self.application_dir.join(SOURCES_DIR)
     }
 
     /// Returns whether the slot of `instance` still exists.
-    pub(crate) fn has_slot(&self, instance: InstanceId) -> bool {
+    pub fn has_slot(&self, instance: InstanceId) -> bool {
         is_made(&self.application_dir.join(SLOTS_DIR).join(instance.to_string()))
     }
 
     /// Returns the sidecar's read positions that were saved when the slot of `instance` was
     /// adopted, or `None` if it has not been adopted yet.
-    pub(crate) fn saved_positions(
-        &self,
-        instance: InstanceId,
-    ) -> io::Result<Option<Vec<SourcePosition>>> {
+    pub fn saved_positions(&self, instance: InstanceId) -> io::Result<Option<Vec<SourcePosition>>> {
         match read_bounded(&self.path().join(instance.to_string()), POSITIONS_BYTES_MAX) {
             Ok(text) => Ok(Some(text.lines().filter_map(parse).collect())),
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
@@ -67,7 +64,7 @@ impl SourcesDir {
     /// Removes the files that record how far dead sidecar processes had read their inputs. They
     /// were written when the spools of those processes were adopted. Call this once the sidecar's
     /// checkpoints include these positions.
-    pub(crate) fn forget_kept(&self) {
+    pub fn forget_kept(&self) {
         let entries = fs::read_dir(self.path()).into_iter().flatten().flatten();
         for entry in entries {
             let name = entry.file_name().into_string().unwrap_or_default();

@@ -26,10 +26,10 @@ use crate::sys::fs::file::open_private;
 pub(super) const STATS_DIR: &str = "@figures";
 /// The directory that holds the final statistics files of exited processes. `logdrive metrics`
 /// creates it in the root directory for arenas (`ring.dir`).
-pub(crate) const ENDED_DIR: &str = "@ended";
+pub const ENDED_DIR: &str = "@ended";
 /// The maximum number of statistics files of exited processes that are kept in [`ENDED_DIR`]. They
 /// take about 2 MiB in all.
-pub(crate) const ENDED_MAX: usize = 256;
+pub const ENDED_MAX: usize = 256;
 const HALF_BYTES: u64 = 64 << 10;
 const HEAD_BYTES: usize = 16;
 /// The maximum size of the statistics text in bytes. A longer text is not written. The statistics
@@ -38,7 +38,7 @@ const TEXT_BYTES_MAX: usize = HALF_BYTES as usize - HEAD_BYTES;
 
 /// Writes this process's statistics file.
 #[derive(Debug)]
-pub(crate) struct StatsFileWriter {
+pub struct StatsFileWriter {
     path: PathBuf,
     file: Option<Descriptor<File>>,
     writes: u64,
@@ -58,7 +58,7 @@ impl StatsFileWriter {
 
     /// Replaces the published statistics with `text`, and recreates the file if it was deleted. On
     /// error, readers keep seeing the previous text.
-    pub(crate) fn write(&mut self, text: &str) -> io::Result<()> {
+    pub fn write(&mut self, text: &str) -> io::Result<()> {
         if !Self::fits(text) {
             return Err(io::ErrorKind::FileTooLarge.into());
         }
@@ -84,29 +84,30 @@ impl StatsFileWriter {
 
 /// Reads another process's statistics file. Its content is untrusted.
 #[derive(Debug)]
-pub(crate) struct StatsFileReader(File);
+pub struct StatsFileReader(File);
 
 impl StatsFileReader {
     /// Opens the statistics file of the slot whose ring directory is `ring_dir`. The open file
     /// stays readable after it is removed.
     ///
     /// Fails with `NotFound` if the process has not published statistics yet.
-    pub(crate) fn open(ring_dir: &Path, instance: InstanceId) -> io::Result<Self> {
+    pub fn open(ring_dir: &Path, instance: InstanceId) -> io::Result<Self> {
         Self::open_path(&path_of(super::files::application_dir(ring_dir), instance))
     }
 
-    pub(crate) fn open_path(path: &Path) -> io::Result<Self> {
+    /// Opens the statistics file at `path`.
+    pub fn open_path(path: &Path) -> io::Result<Self> {
         open_private(path, OpenOptions::new().read(true)).map(Self)
     }
 
     /// Returns whether the file was deleted, which happens when its slot is removed.
-    pub(crate) fn is_removed(&self) -> bool {
+    pub fn is_removed(&self) -> bool {
         self.0.metadata().is_ok_and(|metadata| metadata.nlink() == 0)
     }
 
     /// Returns the latest intact statistics text. The file holds the two most recent versions, in
     /// case one is being written. Returns `None` if neither has a valid checksum.
-    pub(crate) fn read(&self) -> Option<String> {
+    pub fn read(&self) -> Option<String> {
         let halves = [0, HALF_BYTES].into_iter().filter_map(|offset| self.read_half(offset));
         halves.max_by_key(|(writes, _)| *writes).map(|(_, text)| text)
     }

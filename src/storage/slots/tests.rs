@@ -12,6 +12,7 @@ use std::process::{Command, Stdio};
 use crate::config::Config;
 use crate::primitives::ids::InstanceId;
 use crate::storage::slots::files::{NO_OWNER, SLOT_FILE, UNFINISHED_EXTENSION, read_names};
+use crate::storage::slots::inventory::found::find;
 use crate::storage::slots::notes::{Notes, write_slot_file};
 use crate::storage::slots::slot::unfinished_extension;
 use crate::storage::spool;

@@ -16,12 +16,12 @@ use crate::sys::fs::lock::LOCK_FILE;
 use crate::sys::process;
 
 /// What to do about a network file system whose locks do not reach all of its users.
-pub(crate) const SEPARATE_LOCKS_ADVICE: &str = "without shared locks, replicas lose and repeat \
+pub const SEPARATE_LOCKS_ADVICE: &str = "without shared locks, replicas lose and repeat \
     each other's records, so give each its own directory";
 
 /// Returns the end of a description of the records that wait in `slot_dirs`, which says what would
 /// erase them. It is empty if they are on a lasting disk.
-pub(crate) fn risk(slot_dirs: &SlotDirs) -> &'static str {
+pub fn risk(slot_dirs: &SlotDirs) -> &'static str {
     if slot_dirs.is_volatile() {
         REBOOT_ERASES
     } else if slot_dirs.place == Some(Place::Container) {
@@ -32,7 +32,7 @@ pub(crate) fn risk(slot_dirs: &SlotDirs) -> &'static str {
 }
 
 /// Returns a warning if `state.dir` is on a container's own root file system.
-pub(crate) fn missing_volume(settings: &Settings) -> Option<String> {
+pub fn missing_volume(settings: &Settings) -> Option<String> {
     let dir = settings.ring.state_dir.as_deref()?;
     let is_used = settings.has_rings_in_state_dir() || settings.spool.dir.as_deref() == Some(dir);
     // Lines for a file or the console do not wait.

@@ -388,6 +388,7 @@ impl Reader {
 
     /// Returns the number of each resolved record whose batch is still pending because of its other
     /// records.
+    #[cfg(feature = "receiver")]
     pub(crate) fn resolved_in_part(&mut self) -> Vec<u64> {
         let mut resolved = Vec::new();
         for key in self.pending.keys() {

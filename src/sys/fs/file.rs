@@ -108,7 +108,7 @@ pub(crate) fn make_sticky(path: &Path) -> io::Result<()> {
 ///
 /// Only permanent obstacles: a file in the way, a missing permission, or a pseudo file system.
 /// Conditions that may pass, such as a full or read-only disk, are not errors.
-pub(crate) fn check_creatable(path: &Path) -> io::Result<()> {
+pub fn check_creatable(path: &Path) -> io::Result<()> {
     let made = create_parents(path, PRIVATE_MODE);
     for dir in path.ancestors() {
         match std::fs::metadata(dir) {
@@ -230,7 +230,7 @@ pub(crate) fn give_to_owner_of(file: &File, above: &Path) {
 }
 
 /// Makes creations, renames and removals in the directory `path` durable.
-pub(crate) fn sync_directory(path: &Path) -> io::Result<()> {
+pub fn sync_directory(path: &Path) -> io::Result<()> {
     open_directory(path)?.sync_all()
 }
 
@@ -257,7 +257,7 @@ fn for_each_parent(path: &Path, visit: &mut dyn FnMut(&File) -> io::Result<()>) 
 
 /// The file system types that matter for mappings and durability.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum FileSystemKind {
+pub enum FileSystemKind {
     /// tmpfs, which has no writeback stalls, counts towards the memory limit, and is lost at a
     /// reboot.
     Tmpfs,
@@ -281,30 +281,20 @@ pub(crate) fn is_disk_full(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
 }
 
-/// Waits for the end of a truncation of `file` that has already changed its size. For a large file,
-/// that takes a while. It may move the file's offset.
-///
-/// The truncation holds the inode's lock. On ext4, Btrfs and tmpfs, a search for data takes that
-/// lock, and on XFS a read does.
-#[cfg(feature = "sidecar")]
-pub(crate) fn wait_for_truncation(file: &File) {
-    // SAFETY: the descriptor is open, and the call touches no memory.
-    unsafe { libc::lseek(file.as_raw_fd(), 0, libc::SEEK_DATA) };
-    let _ignored = std::os::unix::fs::FileExt::read_at(file, &mut [0], 0);
-}
-
 /// The result of `statfs(2)`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct FileSystem {
+pub struct FileSystem {
+    /// Its type.
     pub kind: FileSystemKind,
     /// The space available to this user. A file system without a limit reports 0 for both sizes.
     pub free_bytes: u64,
+    /// Its size.
     pub total_bytes: u64,
 }
 
 impl FileSystem {
     /// Returns the file system of the existing directory `path`.
-    pub(crate) fn of(path: &Path) -> io::Result<FileSystem> {
+    pub fn of(path: &Path) -> io::Result<FileSystem> {
         Self::at(&CString::new(path.as_os_str().as_bytes())?)
     }
 
@@ -315,7 +305,7 @@ impl FileSystem {
     }
 
     /// Returns the file system of an open file or directory.
-    pub(crate) fn of_file(file: &File) -> io::Result<FileSystem> {
+    pub fn of_file(file: &File) -> io::Result<FileSystem> {
         // SAFETY: the descriptor is open for the whole call and `status` has room for the result.
         Self::query(|status| unsafe { libc::fstatfs(file.as_raw_fd(), status) })
     }
@@ -337,7 +327,7 @@ impl FileSystem {
     }
 
     /// Whether a server or a user-space process serves the files, and so may stop to answer.
-    pub(crate) fn is_remote(&self) -> bool {
+    pub fn is_remote(&self) -> bool {
         // NFS, CIFS, SMB2, FUSE, Ceph, 9p and Lustre.
         const MAGIC_NUMBERS: [u64; 7] =
             [0x6969, 0xff53_4d42, 0xfe53_4d42, 0x6573_5546, 0x00c3_6400, 0x0102_1997, 0x0bd0_0bd0];
@@ -345,7 +335,7 @@ impl FileSystem {
     }
 
     /// Whether the files live in memory.
-    pub(crate) fn is_tmpfs(&self) -> bool {
+    pub fn is_tmpfs(&self) -> bool {
         self.kind == FileSystemKind::Tmpfs
     }
 }
@@ -372,7 +362,7 @@ pub fn effective_user() -> u32 {
 /// Opens a file that only logdrive uses. A new file gets mode 0600.
 ///
 /// It does not follow symbolic links or block on a FIFO, and the descriptor is close-on-exec.
-pub(crate) fn open_private(path: &Path, options: &mut OpenOptions) -> io::Result<File> {
+pub fn open_private(path: &Path, options: &mut OpenOptions) -> io::Result<File> {
     let flags = libc::O_NOFOLLOW | libc::O_CLOEXEC | libc::O_NONBLOCK;
     options.mode(0o600).custom_flags(flags).open(path)
 }
@@ -397,7 +387,7 @@ pub(crate) fn read_short_text(path: impl AsRef<Path>) -> Option<String> {
 }
 
 /// Removes a file if it exists.
-pub(crate) fn remove_if_exists(path: &Path) -> io::Result<()> {
+pub fn remove_if_exists(path: &Path) -> io::Result<()> {
     match std::fs::remove_file(path) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
         _removed_or_absent => Ok(()),

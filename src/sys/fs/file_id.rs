@@ -31,8 +31,7 @@ impl FileId {
     }
 
     /// The inode number.
-    #[cfg(feature = "cli")]
-    pub(crate) fn inode(self) -> u64 {
+    pub fn inode(self) -> u64 {
         u128::from_le_bytes(self.0) as u64
     }
 }

@@ -40,7 +40,7 @@ static HELD: PerProcess<Mutex<BTreeMap<DirectoryId, Held>>> = PerProcess::new();
 
 /// The ownership of one slot directory, held until dropped or until the process ends.
 #[derive(Debug)]
-pub(crate) struct SlotLock {
+pub struct SlotLock {
     directory: DirectoryId,
 }
 
@@ -53,7 +53,7 @@ impl SlotLock {
     /// # Errors
     ///
     /// `PermissionDenied` if the lock file is not a regular file of this user, or any I/O error.
-    pub(crate) fn acquire(dir: &Path) -> io::Result<Option<SlotLock>> {
+    pub fn acquire(dir: &Path) -> io::Result<Option<SlotLock>> {
         let metadata = fs::metadata(dir)?;
         let directory = (metadata.dev(), metadata.ino());
 
@@ -74,7 +74,7 @@ impl SlotLock {
 
     /// Returns whether a live process, including this one, holds the lock of `dir`, without taking
     /// it. A missing lock file counts as unlocked.
-    pub(crate) fn probe(dir: &Path) -> io::Result<bool> {
+    pub fn probe(dir: &Path) -> io::Result<bool> {
         let directory = directory_id(dir)?;
         // The mutex is held until the file is closed, or closing it could release a lock that
         // another thread has just taken.

@@ -6,15 +6,11 @@
 pub(crate) mod allocate;
 pub(crate) mod close_on_fork;
 pub(crate) mod descriptor;
-#[cfg(feature = "cli")]
-pub(crate) mod directory;
 pub(crate) mod file;
 pub(crate) mod file_id;
 pub(crate) mod file_lock;
 pub(crate) mod lock;
 pub(crate) mod owner;
-#[cfg(feature = "cli")]
-pub(crate) mod pipe;
 pub(crate) mod reopen;
 pub(crate) mod shared_file;
 pub(crate) mod standard_stream;

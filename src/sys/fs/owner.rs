@@ -29,7 +29,7 @@ struct ForcedOwner {
 }
 
 /// Returns whether the file or directory at `path`, which has `metadata`, belongs to this user.
-pub(crate) fn is_own(path: &Path, metadata: &Metadata) -> bool {
+pub fn is_own(path: &Path, metadata: &Metadata) -> bool {
     metadata.uid() == effective_user() || has_forced_owner(path, metadata)
 }
 

@@ -19,15 +19,14 @@ const ROOM_PAUSE: Duration = Duration::from_millis(1);
 static STANDARD: [AtomicI32; 3] = [AtomicI32::new(0), AtomicI32::new(1), AtomicI32::new(2)];
 
 /// Returns the descriptor of the standard stream `number`. Only the command ever moves one.
-pub(crate) fn standard(number: RawFd) -> RawFd {
+pub fn standard(number: RawFd) -> RawFd {
     // Relaxed: it changes only before the threads that use the stream start.
     STANDARD[number as usize].load(Ordering::Relaxed)
 }
 
 /// Moves the standard stream `number` to another descriptor for good, and puts `stand_in` in its
 /// place.
-#[cfg(feature = "cli")]
-pub(crate) fn displace(number: RawFd, stand_in: &File) -> io::Result<()> {
+pub fn displace(number: RawFd, stand_in: &File) -> io::Result<()> {
     let moved = std::os::fd::IntoRawFd::into_raw_fd(borrow(number).try_clone()?);
     // Relaxed: see `standard`.
     STANDARD[number as usize].store(moved, Ordering::Relaxed);
@@ -37,18 +36,9 @@ pub(crate) fn displace(number: RawFd, stand_in: &File) -> io::Result<()> {
     Ok(())
 }
 
-/// Closes what [`displace`] has put in the places of standard output and error.
-#[cfg(feature = "cli")]
-pub(crate) fn remove_stand_ins() {
-    for number in [libc::STDOUT_FILENO, libc::STDERR_FILENO] {
-        // SAFETY: as in `displace`. It has no effect if the two numbers are equal.
-        unsafe { libc::dup2(standard(number), number) };
-    }
-}
-
 /// Wraps descriptor `number` in a `File` that is never closed. It is not duplicated, because
 /// closing the duplicate would release the application's `fcntl` locks on the file.
-pub(crate) fn borrow(number: RawFd) -> ManuallyDrop<File> {
+pub fn borrow(number: RawFd) -> ManuallyDrop<File> {
     // SAFETY: the file is never dropped, and calls on a closed number fail with `EBADF`.
     ManuallyDrop::new(unsafe { File::from_raw_fd(number) })
 }
@@ -62,7 +52,7 @@ pub(in crate::sys) fn fingerprint(number: RawFd) -> Option<u32> {
 }
 
 /// Returns whether descriptor `number` was not redirected with `dup2`, which clears close-on-exec.
-pub(in crate::sys) fn was_opened_in_place(number: RawFd) -> bool {
+pub fn was_opened_in_place(number: RawFd) -> bool {
     flags(number, libc::F_GETFD) & libc::FD_CLOEXEC != 0
 }
 
@@ -131,47 +121,4 @@ fn fits(stream: &File, bytes: usize) -> bool {
     // A pipe's capacity is counted in pages, which are on average at least half full, apart from
     // the first and last.
     queued == 0 || 2 * queued as usize + bytes + 3 * libc::PIPE_BUF <= PIPE_BYTES
-}
-
-/// Records what the Rust runtime changes before `main`: it opens `/dev/null` in place of closed
-/// standard streams, and ignores SIGPIPE.
-#[cfg(feature = "cli")]
-pub(crate) mod at_start {
-    use std::os::fd::RawFd;
-    use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
-
-    use crate::sys::signal::signals;
-
-    /// Bit `n` is set if descriptor `n` was closed when the program started.
-    static CLOSED: AtomicU8 = AtomicU8::new(0);
-    static IGNORED_SIGPIPE: AtomicBool = AtomicBool::new(false);
-
-    // SAFETY: the section holds pointers to functions, and this one cannot unwind.
-    #[cfg_attr(target_os = "linux", unsafe(link_section = ".init_array"))]
-    #[used]
-    static CONSTRUCTOR: extern "C" fn() = record;
-
-    extern "C" fn record() {
-        for number in libc::STDIN_FILENO..=libc::STDERR_FILENO {
-            // SAFETY: only reads the descriptor's flags.
-            let is_closed = unsafe { libc::fcntl(number, libc::F_GETFD) } == -1;
-            // Relaxed: no other thread exists yet.
-            CLOSED.fetch_or(u8::from(is_closed) << number, Ordering::Relaxed);
-        }
-
-        // Relaxed: as above.
-        IGNORED_SIGPIPE.store(signals::is_ignored(libc::SIGPIPE), Ordering::Relaxed);
-    }
-
-    pub(in crate::sys) fn was_sigpipe_ignored() -> bool {
-        // Relaxed: written before `main`.
-        IGNORED_SIGPIPE.load(Ordering::Relaxed)
-    }
-
-    pub(crate) fn was_closed(number: RawFd) -> bool {
-        // A linker takes only the referenced objects from a library.
-        std::hint::black_box(&CONSTRUCTOR);
-        // Relaxed: written before `main`.
-        number <= libc::STDERR_FILENO && CLOSED.load(Ordering::Relaxed) & (1 << number) != 0
-    }
 }

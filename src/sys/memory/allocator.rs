@@ -15,17 +15,6 @@ const POSTPONED_MAX: usize = 1024;
 static POSTPONED: [AtomicPtr<u8>; POSTPONED_MAX] = [const { AtomicPtr::new(ptr::null_mut()) }; _];
 static POSTPONED_COUNT: AtomicUsize = AtomicUsize::new(0);
 
-/// Has all threads share one arena of glibc's allocator, which would reserve 64 MiB of address
-/// space for each. Must be called before any thread starts.
-#[cfg(feature = "cli")]
-pub(crate) fn share_one_arena() {
-    #[cfg(all(target_os = "linux", target_env = "gnu"))]
-    // SAFETY: the call takes two integers.
-    unsafe {
-        libc::mallopt(libc::M_ARENA_MAX, 1)
-    };
-}
-
 /// The global allocator for a host that is not written in Rust.
 pub struct Allocator;
 

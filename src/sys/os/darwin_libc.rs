@@ -3,7 +3,7 @@
 use std::ffi::CStr;
 use std::ops::Range;
 
-pub(crate) use libc::{__error as errno_location, ntp_adjtime as adjtimex};
+pub(crate) use libc::__error as errno_location;
 
 /// Darwin's `CLOCK_MONOTONIC` has only microseconds.
 pub(crate) const MONOTONIC_CLOCK: libc::clockid_t = libc::CLOCK_UPTIME_RAW;
@@ -12,7 +12,8 @@ pub(crate) const PTHREAD_CANCEL_DISABLE: libc::c_int = 0;
 /// The lowest `si_code` of a signal that a process sent.
 const SI_USER: libc::c_int = 0x10001;
 
-pub(crate) fn is_fault(code: libc::c_int) -> bool {
+/// Returns whether a signal with this `si_code` is a fault, as opposed to sent by a process.
+pub fn is_fault(code: libc::c_int) -> bool {
     (1..SI_USER).contains(&code)
 }
 

@@ -2,7 +2,7 @@
 
 use std::ffi::CStr;
 
-pub(crate) use libc::{__errno_location as errno_location, adjtimex};
+pub(crate) use libc::__errno_location as errno_location;
 
 pub(crate) use crate::sys::thread::thread_stack::find as thread_stack;
 
@@ -10,7 +10,7 @@ pub(crate) const MONOTONIC_CLOCK: libc::clockid_t = libc::CLOCK_MONOTONIC;
 pub(crate) const PTHREAD_CANCEL_DISABLE: libc::c_int = 1;
 
 /// Returns whether a signal with this `si_code` is a fault, as opposed to sent by a process.
-pub(crate) fn is_fault(code: libc::c_int) -> bool {
+pub fn is_fault(code: libc::c_int) -> bool {
     code > 0
 }
 

@@ -16,11 +16,11 @@ mod posix;
 use std::ffi::CStr;
 
 #[cfg(target_vendor = "apple")]
-pub(super) use darwin_libc::*;
+pub use darwin_libc::*;
 #[cfg(all(target_os = "linux", not(logdrive_posix)))]
 pub(crate) use linux::*;
 #[cfg(not(target_vendor = "apple"))]
-pub(super) use linux_libc::*;
+pub use linux_libc::*;
 #[cfg(not(all(target_os = "linux", not(logdrive_posix))))]
 pub(crate) use posix::*;
 
@@ -35,7 +35,7 @@ pub(crate) enum Advice {
 }
 
 /// Returns the machine's host name.
-pub(crate) fn host_name() -> Option<String> {
+pub fn host_name() -> Option<String> {
     let mut name = [0u8; 256];
     // SAFETY: the buffer is larger than the given length, which leaves its final NUL in place.
     let code = unsafe { libc::gethostname(name.as_mut_ptr().cast(), name.len() - 1) };

@@ -6,8 +6,6 @@
 //! its locks. A token never proves that a process is dead.
 
 pub(crate) mod cgroup;
-#[cfg(feature = "cli")]
-pub(crate) mod child;
 pub(crate) mod cpu;
 pub(crate) mod exit;
 pub(crate) mod fork;
@@ -53,7 +51,7 @@ pub(crate) fn runs(token: &str) -> bool {
 }
 
 /// Returns the PID of the process that `token` identifies.
-pub(crate) fn pid_in(token: &str) -> Option<u32> {
+pub fn pid_in(token: &str) -> Option<u32> {
     token.split(' ').next()?.parse().ok()
 }
 

@@ -3,8 +3,6 @@
 //! `signal_handlers` installs every handler, and `signals` keeps the application's signals away
 //! from our threads. This folder may use only the rest of `sys`.
 
-#[cfg(feature = "cli")]
-pub(crate) mod forwarding;
 pub(crate) mod signal_handlers;
 pub(crate) mod signal_stack;
 pub(crate) mod signals;

@@ -11,7 +11,7 @@ use crate::sys::os;
 use crate::sys::signal::signal_handlers;
 
 /// The highest signal number on any supported system.
-pub(in crate::sys) const SIGNAL_MAX: libc::c_int = 64;
+pub const SIGNAL_MAX: libc::c_int = 64;
 
 /// Restores the calling thread's mask when dropped.
 #[must_use = "the mask is restored when this is dropped"]
@@ -85,7 +85,7 @@ impl Drop for Blocked {
 /// A guard that blocks SIGXFSZ, the signal for exceeding `RLIMIT_FSIZE`. Dropping it discards a
 /// SIGXFSZ that our writes have raised, and restores the signal mask.
 #[must_use = "the signal is let through when this is dropped"]
-pub(crate) struct FileSizeGuard {
+pub struct FileSizeGuard {
     /// A set with only SIGXFSZ, which is discarded on drop. `None` if that signal was already
     /// pending when the guard was created, since it may then be meant for the application.
     ours: Option<libc::sigset_t>,
@@ -94,7 +94,7 @@ pub(crate) struct FileSizeGuard {
 
 /// Blocks SIGXFSZ in the calling thread, so that a write beyond `RLIMIT_FSIZE` fails instead of
 /// killing the application. The kernel sends this signal only to the writing thread (setrlimit(2)).
-pub(crate) fn block_file_size_signal() -> FileSizeGuard {
+pub fn block_file_size_signal() -> FileSizeGuard {
     let mut set = MaybeUninit::<libc::sigset_t>::uninit();
     let mut previous = MaybeUninit::<libc::sigset_t>::uninit();
     // SAFETY: both have room for what is written, and with valid arguments none of the calls
@@ -189,7 +189,7 @@ pub(in crate::sys) fn is_pending(signal: libc::c_int) -> bool {
 }
 
 /// Returns the installed action of `signal`.
-pub(in crate::sys) fn action_of(signal: libc::c_int) -> Option<libc::sigaction> {
+pub fn action_of(signal: libc::c_int) -> Option<libc::sigaction> {
     let mut action = MaybeUninit::<libc::sigaction>::zeroed();
     // SAFETY: only queries the current action, and `action` has room for it.
     if unsafe { libc::sigaction(signal, std::ptr::null(), action.as_mut_ptr()) } != 0 {
@@ -199,12 +199,8 @@ pub(in crate::sys) fn action_of(signal: libc::c_int) -> Option<libc::sigaction> 
     Some(unsafe { action.assume_init() })
 }
 
-#[cfg(feature = "cli")]
-pub(crate) fn is_ignored(signal: libc::c_int) -> bool {
-    action_of(signal).is_some_and(|action| action.sa_sigaction == libc::SIG_IGN)
-}
-
-pub(in crate::sys) fn current_mask() -> libc::sigset_t {
+/// Returns the signals that this thread blocks.
+pub fn current_mask() -> libc::sigset_t {
     let mut mask = MaybeUninit::<libc::sigset_t>::zeroed();
     // SAFETY: without a new set the call only reads the mask, and all zeros is a valid set.
     unsafe {

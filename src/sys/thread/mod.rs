@@ -110,7 +110,7 @@ pub(crate) fn current_name(buffer: &mut [u8; 64]) -> &[u8] {
 }
 
 /// A handle to a running thread. Dropping it detaches the thread.
-pub(crate) struct Thread<T> {
+pub struct Thread<T> {
     /// `None` once it is joined.
     id: Option<Id>,
     shared: Arc<JoinState<T>>,
@@ -154,7 +154,7 @@ struct Start {
 }
 
 /// Starts a thread that blocks all asynchronous signals. The name is cut to 15 bytes.
-pub(crate) fn start<T: Send + 'static>(
+pub fn start<T: Send + 'static>(
     name: &str,
     body: impl FnOnce() -> T + Send + 'static,
 ) -> io::Result<Thread<T>> {

@@ -5,5 +5,3 @@
 
 pub(crate) mod tsc;
 pub(crate) mod uptime;
-#[cfg(feature = "receiver")]
-pub(crate) mod wall_clock;

@@ -7,7 +7,7 @@ use crate::sys::os;
 
 /// The time since an arbitrary point of this boot.
 #[inline]
-pub(crate) fn now() -> Duration {
+pub fn now() -> Duration {
     let mut time = libc::timespec { tv_sec: 0, tv_nsec: 0 };
     // SAFETY: `time` is valid for writing. The call cannot fail for this clock.
     unsafe { libc::clock_gettime(os::MONOTONIC_CLOCK, &raw mut time) };
@@ -15,7 +15,7 @@ pub(crate) fn now() -> Duration {
 }
 
 /// Identifies this boot, unless /proc is missing.
-pub(crate) fn boot_id() -> Option<String> {
+pub fn boot_id() -> Option<String> {
     let id = file::read_short_text("/proc/sys/kernel/random/boot_id")?;
     Some(id.trim().to_owned())
 }
@@ -27,7 +27,7 @@ pub(crate) fn boot_digest() -> Option<u64> {
 }
 
 /// When the system started, in nanoseconds since the epoch; 0 if unknown.
-pub(crate) fn boot_time() -> u64 {
+pub fn boot_time() -> u64 {
     let statistics = std::fs::read_to_string("/proc/stat").unwrap_or_default();
     let seconds = statistics.lines().find_map(|line| line.strip_prefix("btime "));
     seconds.and_then(|seconds| seconds.trim().parse().ok()).unwrap_or(0) * 1_000_000_000

@@ -10,7 +10,7 @@ use std::time::Duration;
 use serde_json::Value;
 
 use crate::support::peers::peer_dir;
-use crate::support::wait;
+use crate::support::{REPOSITORY, wait};
 
 /// A start can take over a minute while other tests run Kafka brokers.
 const START_TIMEOUT: Duration = Duration::from_secs(240);
@@ -25,7 +25,7 @@ impl Node {
     /// Starts a node of OpenSearch with its data in `dir`.
     pub fn start(address: SocketAddr, dir: &Path) -> Self {
         let libraries = peer_dir("opensearch").join("opensearch/libs/*");
-        let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/peers/OpenSearchNode.java");
+        let source = Path::new(REPOSITORY).join("tests/peers/OpenSearchNode.java");
         let (ip, port) = (address.ip().to_string(), address.port().to_string());
         let mut command = java();
         command.args(["-Xmx256m", "-cp"]).arg(libraries).arg(source).args([ip, port]).arg(dir);

@@ -2,6 +2,7 @@
 
 use std::process::Command;
 
+use crate::support::REPOSITORY;
 use crate::support::peers::peer_dir;
 
 #[test]
@@ -9,7 +10,7 @@ fn kafka_example_runs() {
     // Otherwise the script would install them.
     peer_dir("python");
     peer_dir("kafka-4");
-    let script = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/integrations/kafka/run.sh");
+    let script = &format!("{REPOSITORY}/examples/integrations/kafka/run.sh");
     let mut command = Command::new(script);
     let output = command.arg("20000").env("LOGDRIVE", env!("CARGO_BIN_EXE_logdrive")).output();
     let output = output.unwrap();

@@ -6,8 +6,8 @@ use std::io::{Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
 use std::sync::{Arc, Mutex, MutexGuard, mpsc};
 
-use logdrive::internals::outputs::kafka::errors::ErrorCode;
-use logdrive::internals::outputs::kafka::wire::{
+use logdrive::internals::testing::outputs::kafka::errors::ErrorCode;
+use logdrive::internals::testing::outputs::kafka::wire::{
     ApiKey, Reader, RequestHeader, Writer, header, produce,
 };
 

@@ -68,5 +68,8 @@ fn replayed_dead_letters_go_to_the_partition_of_their_key() {
 }
 
 fn kafka_partition(key: &[u8]) -> u32 {
-    logdrive::internals::outputs::kafka::murmur2::partition_of(key, PARTITIONS.try_into().unwrap())
+    logdrive::internals::testing::outputs::kafka::murmur2::partition_of(
+        key,
+        PARTITIONS.try_into().unwrap(),
+    )
 }

@@ -47,7 +47,7 @@ fn check(kafka: &Peer, expected: &BTreeSet<String>) {
         let Some(key) = &one.key else { continue };
         assert_eq!(
             one.partition,
-            logdrive::internals::outputs::kafka::murmur2::partition_of(key, count)
+            logdrive::internals::testing::outputs::kafka::murmur2::partition_of(key, count)
         );
     }
 }

@@ -14,11 +14,10 @@ use serde_json::{Value, json};
 use crate::support::listeners::Metrics;
 use crate::support::process::Running;
 use crate::support::sidecar::Host;
-use crate::support::{certificates, http_get, is_ready, reserved_address, wait};
+use crate::support::{REPOSITORY, certificates, http_get, is_ready, reserved_address, wait};
 use cluster::Cluster;
 use kubelet::pod_template;
 
-const ROOT: &str = env!("CARGO_MANIFEST_DIR");
 const APP: &str = "pod_labels.app";
 const RECEIVER: &str = "statefulset/logs-receiver";
 const SIDECAR: &str = "daemonset/logs-sidecar";
@@ -26,7 +25,7 @@ const VERIFY: &str = "deployment/logs-verify";
 
 fn install(cluster: &Cluster, flags: &str) -> Result<String, String> {
     cluster.try_run(&format!(
-        "helm upgrade --install logs '{ROOT}/packaging/helm' -n monitoring --create-namespace \
+        "helm upgrade --install logs '{REPOSITORY}/packaging/helm' -n monitoring --create-namespace \
          --set image.repository=registry.example/logdrive {flags}"
     ))
 }
@@ -86,10 +85,10 @@ fn the_chart_and_the_examples_have_the_least_privileges() {
     for example in
         ["deployment/pod", "deployment/deployment-sidecar", "kubernetes/pod", "kubernetes/node"]
     {
-        let file = format!("{ROOT}/examples/integrations/{example}.yaml");
+        let file = format!("{REPOSITORY}/examples/integrations/{example}.yaml");
         cluster.run(&format!("kubectl create --dry-run=server --validate=strict -f '{file}'"));
     }
-    let file = format!("{ROOT}/examples/integrations/deployment/deployment.yaml");
+    let file = format!("{REPOSITORY}/examples/integrations/deployment/deployment.yaml");
     cluster.run(&format!("kubectl create -n monitoring --validate=strict -f '{file}'"));
     cluster.create_pod("shop", pod_template(&cluster, "deployment/shop")).unwrap();
     let user = "system:serviceaccount:monitoring:logs-sidecar";

@@ -7,7 +7,7 @@ use std::process::{Command, Stdio};
 
 use crate::support::peers::peer_dir;
 use crate::support::sidecar::Host;
-use crate::support::{ReceiverProcess, http_get, reserved_address, wait};
+use crate::support::{REPOSITORY, ReceiverProcess, http_get, reserved_address, wait};
 
 /// Waits until the metrics contain all `lines`, then validates them with promtool.
 fn expect(address: SocketAddr, lines: &[String]) {
@@ -61,8 +61,7 @@ fn outage_shows_in_sidecar_and_receiver_metrics() {
 #[test]
 fn alert_rules_pass_promtool_tests() {
     let promtool = peer_dir("prometheus").join("prometheus/usr/bin/promtool");
-    let rules = Path::new(env!("CARGO_MANIFEST_DIR"))
-        .join("examples/integrations/prometheus/alarms_test.yml");
+    let rules = Path::new(REPOSITORY).join("examples/integrations/prometheus/alarms_test.yml");
     let output = Command::new(promtool).args(["test", "rules"]).arg(rules).output().unwrap();
     assert!(output.status.success(), "{output:?}");
 }

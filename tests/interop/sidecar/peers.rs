@@ -11,7 +11,7 @@ use std::process::Command;
 use crate::support::peers::peer_dir;
 use crate::support::process::Running;
 use crate::support::sidecar::Host;
-use crate::support::{reserved_address, wait};
+use crate::support::{REPOSITORY, reserved_address, wait};
 
 /// The modes of logrotate, each for a file of this name.
 const MODES: [(&str, &str); 5] = [
@@ -184,7 +184,7 @@ fn export_with_open_telemetry(protocol: &str) {
     let (mut host, address) = (Host::new(), reserved_address());
     host.start(&["--otlp", &address.to_string()]);
     wait::until("it listens", || TcpStream::connect(address).is_ok());
-    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/peers/open_telemetry.py");
+    let script = Path::new(REPOSITORY).join("tests/peers/open_telemetry.py");
     let mut command = Command::new(python);
     command.arg(script).args([address.to_string(), RECORDS.to_string()]).arg(protocol);
     assert!(command.status().unwrap().success());

@@ -12,16 +12,16 @@ use kafka_protocol::messages::list_offsets_response::{
 use kafka_protocol::messages::{
     BrokerId, FetchRequest, FetchResponse, ListOffsetsRequest, ListOffsetsResponse, TopicName,
 };
-use logdrive::internals::consumer::{self, Fetched, Listed};
-use logdrive::internals::outputs::kafka::wire::{Reader, fetch, list_offsets};
+use logdrive::internals::testing::outputs::kafka::wire::Reader;
+use logdrive_cli::testing::consumer::{self, Fetched, Listed};
 
 use crate::bodies::{every_prefix_fails, ours, text, theirs};
 
 #[test]
 fn fetch_agrees_in_every_version() {
-    let partitions = vec![fetch::PartitionWanted { index: 4, offset: 7, bytes_max: 100 }];
-    let topics = vec![fetch::TopicWanted { name: "logs", partitions }];
-    let wanted = fetch::Request { wait_ms_max: 50, bytes_max: 200, topics };
+    let partitions = vec![consumer::Wanted { index: 4, offset: 7, bytes_max: 100 }];
+    let wanted =
+        consumer::FetchRequest { wait_ms_max: 50, bytes_max: 200, topic: "logs", partitions };
     let partition = FetchPartition::default()
         .with_partition(4)
         .with_fetch_offset(7)
@@ -53,7 +53,6 @@ fn fetch_agrees_in_every_version() {
 
 #[test]
 fn list_offsets_agrees_in_every_version() {
-    let wanted = list_offsets::TopicWanted { name: "logs", partitions: vec![(4, 1234)] };
     let partition = ListOffsetsPartition::default().with_partition_index(4).with_timestamp(1234);
     let topic = ListOffsetsTopic::default()
         .with_name(TopicName(text("logs")))
@@ -67,7 +66,8 @@ fn list_offsets_agrees_in_every_version() {
     let topic = ListOffsetsTopicResponse::default().with_partitions(vec![partition]);
     let response = ListOffsetsResponse::default().with_topics(vec![topic]);
     for version in consumer::LIST_OFFSETS_VERSIONS {
-        let bytes = ours(|writer| consumer::encode_list_offsets(&wanted, version, writer));
+        let bytes =
+            ours(|writer| consumer::encode_list_offsets("logs", &[(4, 1234)], version, writer));
         assert_eq!(bytes, theirs(&request, version), "version {version}");
         let bytes = theirs(&response, version);
         let read = consumer::decode_list_offsets(version, &mut Reader::new(&bytes)).unwrap();

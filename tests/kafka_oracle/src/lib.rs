@@ -1,4 +1,4 @@
-//! Checks `logdrive::internals::outputs::kafka::wire` against the `kafka-protocol` crate, which is
+//! Checks the SDK's `outputs::kafka::wire` against the `kafka-protocol` crate, which is
 //! generated from Kafka's message definitions.
 //!
 //! Messages that both can encode must be identical, and logdrive must decode the others. This
@@ -16,7 +16,7 @@ mod responses;
 mod bodies {
     use bytes::BytesMut;
     use kafka_protocol::protocol::{Encodable, StrBytes};
-    use logdrive::internals::outputs::kafka::wire::{Reader, WireError, Writer};
+    use logdrive::internals::testing::outputs::kafka::wire::{Reader, WireError, Writer};
 
     /// A message as logdrive writes it, without the frame's size.
     pub fn ours(encode: impl FnOnce(&mut Writer<'_>)) -> Vec<u8> {

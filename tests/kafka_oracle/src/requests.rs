@@ -9,7 +9,7 @@ use kafka_protocol::messages::{
     MetadataRequest, ProduceRequest, ProducerId, RequestHeader as TheirHeader,
     SaslAuthenticateRequest, SaslHandshakeRequest, TopicName,
 };
-use logdrive::internals::outputs::kafka::wire::{
+use logdrive::internals::testing::outputs::kafka::wire::{
     ApiKey, Reader, RequestHeader, api_versions, fetch, find_coordinator, init_producer_id,
     metadata, produce, sasl_authenticate, sasl_handshake,
 };

@@ -19,9 +19,9 @@ use kafka_protocol::messages::{
     ListOffsetsRequest, ListOffsetsResponse, MetadataResponse, ProduceResponse, ProducerId,
     ResponseHeader, SaslAuthenticateResponse, SaslHandshakeResponse, TopicName,
 };
-use logdrive::internals::outputs::kafka::errors::ErrorCode;
-use logdrive::internals::outputs::kafka::server;
-use logdrive::internals::outputs::kafka::wire::{
+use logdrive::internals::testing::outputs::kafka::errors::ErrorCode;
+use logdrive::internals::testing::outputs::kafka::server;
+use logdrive::internals::testing::outputs::kafka::wire::{
     ApiKey, Reader, api_versions, fetch, find_coordinator, header, init_producer_id, list_offsets,
     metadata, produce, sasl_authenticate, sasl_handshake,
 };

@@ -12,9 +12,9 @@ mod names;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use logdrive_core::internals::client::AdapterApi;
-use logdrive_core::internals::client::site::Handle;
-use logdrive_core::internals::sys::atomic_arc::AtomicArc;
+use logdrive_core::internals::bindings::client::AdapterApi;
+use logdrive_core::internals::bindings::client::site::Handle;
+use logdrive_core::internals::bindings::sys::atomic_arc::AtomicArc;
 use logdrive_core::{Code, Logger};
 
 use crate::handle_bits::{STREAM_BITS, client_of};

@@ -3,9 +3,9 @@
 use std::path::Path;
 
 use jni_sys::{JNIEnv, jboolean, jbyteArray, jclass, jint, jlong};
-use logdrive::internals::client::{AdapterApi, ClientExt};
-use logdrive::internals::config::{expect_sigsegv, poll_warnings, set_local_zone};
-use logdrive::internals::slots::program;
+use logdrive::internals::bindings::client::{AdapterApi, ClientExt};
+use logdrive::internals::bindings::config::{expect_sigsegv, poll_warnings, set_local_zone};
+use logdrive::internals::bindings::slots::program;
 use logdrive::{Code, Config, Error};
 use logdrive_bindings::client::{OpenClient, timeout_from_ms};
 use logdrive_bindings::guard;

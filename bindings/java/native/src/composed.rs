@@ -2,11 +2,13 @@
 
 use jni_sys::{JNIEnv, jbyteArray, jclass, jint, jlong};
 use logdrive::Code;
-use logdrive::internals::client::AdapterApi;
-use logdrive::internals::record::Tag;
-use logdrive::internals::record::composed::{Attribute, Composed, Part, RecurringText, Width};
-use logdrive::internals::record::site::{Kind, SiteId, VALUES_MAX};
-use logdrive::internals::record::value::{Fields, Value};
+use logdrive::internals::bindings::client::AdapterApi;
+use logdrive::internals::bindings::record::Tag;
+use logdrive::internals::bindings::record::composed::{
+    Attribute, Composed, Part, RecurringText, Width,
+};
+use logdrive::internals::bindings::record::site::{Kind, SiteId, VALUES_MAX};
+use logdrive::internals::bindings::record::value::{Fields, Value};
 use logdrive_bindings::guard;
 
 use crate::arrays::Environment;

@@ -2,10 +2,10 @@
 
 use jni_sys::{JNIEnv, jbyteArray, jclass, jint, jlong};
 use logdrive::Client;
-use logdrive::internals::client::levels::Reach;
-use logdrive::internals::client::{AdapterApi, ClientExt};
-use logdrive::internals::record::SiteTag;
-use logdrive::internals::record::directives::Origin;
+use logdrive::internals::bindings::client::levels::Reach;
+use logdrive::internals::bindings::client::{AdapterApi, ClientExt};
+use logdrive::internals::bindings::record::SiteTag;
+use logdrive::internals::bindings::record::directives::Origin;
 use logdrive_bindings::guard;
 
 use crate::arrays::Environment;

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use logdrive::internals::client::{ClientExt, SharedHandle};
+use logdrive::internals::bindings::client::{ClientExt, SharedHandle};
 use logdrive::{Code, Logger};
 use logdrive_bindings::client::OpenClient;
 use logdrive_bindings::recent;

@@ -1,9 +1,9 @@
 //! The native methods through which appenders share a client.
 
 use jni_sys::{JNIEnv, jboolean, jbyteArray, jclass, jint, jlong};
-use logdrive::internals::client::{AdapterApi, ClientExt, Start};
-use logdrive::internals::config::expect_margins;
-use logdrive::internals::record::Margins;
+use logdrive::internals::bindings::client::{AdapterApi, ClientExt, Start};
+use logdrive::internals::bindings::config::expect_margins;
+use logdrive::internals::bindings::record::Margins;
 use logdrive::{Client, Code, Error};
 use logdrive_bindings::client::OpenClient;
 use logdrive_bindings::guard;

@@ -1,10 +1,11 @@
 //! The native methods through which the core decides the levels of a framework's loggers.
 
 use jni_sys::{JNIEnv, jboolean, jbyteArray, jclass, jint};
-use logdrive::internals::client::level_rules::{
-    self, Framework, Language, Logger, Recorder, State, Structure, TreeRules,
+use logdrive::internals::bindings::client::level_rules;
+use logdrive::internals::bindings::client::level_rules::{
+    Framework, Language, Logger, Recorder, State, Structure, TreeRules,
 };
-use logdrive::internals::record::directives::Threshold;
+use logdrive::internals::bindings::record::directives::Threshold;
 use logdrive_bindings::guard;
 
 use crate::arrays::Environment;

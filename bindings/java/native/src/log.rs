@@ -1,11 +1,11 @@
 //! The log call.
 
 use jni_sys::{JNIEnv, jbyteArray, jclass, jint, jlong};
-use logdrive::internals::client::levels::Route;
-use logdrive::internals::client::{AdapterApi, Call};
-use logdrive::internals::record::directives::{Origin, Threshold};
-use logdrive::internals::record::value::Fields;
-use logdrive::internals::record::{SiteTag, Structured, Tag};
+use logdrive::internals::bindings::client::levels::Route;
+use logdrive::internals::bindings::client::{AdapterApi, Call};
+use logdrive::internals::bindings::record::directives::{Origin, Threshold};
+use logdrive::internals::bindings::record::value::Fields;
+use logdrive::internals::bindings::record::{SiteTag, Structured, Tag};
 use logdrive::{Code, Severity};
 use logdrive_bindings::guard;
 

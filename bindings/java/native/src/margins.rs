@@ -4,8 +4,8 @@ use std::io;
 
 use jni_sys::{JNIEnv, jboolean, jbyteArray, jclass, jlong};
 use logdrive::Client;
-use logdrive::internals::client::{AdapterApi, ClientExt};
-use logdrive::internals::record::Margins;
+use logdrive::internals::bindings::client::{AdapterApi, ClientExt};
+use logdrive::internals::bindings::record::Margins;
 use logdrive_bindings::guard;
 
 use crate::arrays::Environment;

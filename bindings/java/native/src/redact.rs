@@ -3,9 +3,9 @@
 use std::borrow::Cow;
 
 use jni_sys::{JNIEnv, jbyteArray, jclass, jint, jlong};
-use logdrive::internals::client::AdapterApi;
-use logdrive::internals::record::redact::remove_echoes;
-use logdrive::internals::record::{is_span_id, is_trace_id};
+use logdrive::internals::bindings::client::AdapterApi;
+use logdrive::internals::bindings::record::redact::remove_echoes;
+use logdrive::internals::bindings::record::{is_span_id, is_trace_id};
 use logdrive_bindings::guard;
 
 use crate::arrays::Environment;

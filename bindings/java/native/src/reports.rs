@@ -1,8 +1,8 @@
 //! Structured results: warnings, levels, health, flush reports and captured records.
 
 use jni_sys::{JNIEnv, jbyteArray, jclass, jlong};
-use logdrive::internals::client::{AdapterApi, ClientExt, take_resumptions};
-use logdrive::internals::record::directives::Threshold;
+use logdrive::internals::bindings::client::{AdapterApi, ClientExt, take_resumptions};
+use logdrive::internals::bindings::record::directives::{DirectivesExt, Threshold};
 use logdrive::{Client, Code, Error, Severity};
 use logdrive_bindings::client::timeout_from_ms;
 use logdrive_bindings::guard;

@@ -16,7 +16,7 @@ use crate::client::lifecycle::exit;
 use crate::client::logger::frameworks::{Framework, Reach};
 use crate::client::logger::level_control::LevelControl;
 use crate::primitives::own_thread;
-use crate::record::directives::{Directives, Threshold};
+use crate::record::directives::{Directives, DirectivesExt, Threshold};
 
 const NAME: &str = "logdrive probe";
 /// The target that stands for all that no rule names.

@@ -50,18 +50,6 @@ impl Context {
         Self(scope::current())
     }
 
-    /// For bindings: creates a context from typed fields.
-    #[doc(hidden)]
-    pub fn from_fields(fields: Fields<'_>) -> Self {
-        Self::new().with_fields(fields)
-    }
-
-    /// For bindings: returns the size of the fields.
-    #[doc(hidden)]
-    pub fn encoded_bytes(&self) -> usize {
-        self.fields().as_bytes().len()
-    }
-
     /// Adds a field, replacing any of the same name.
     #[must_use]
     pub fn with(self, name: &str, value: impl ToValue) -> Self {
@@ -148,21 +136,6 @@ pub struct Scope {
     not_send: PhantomData<*const ()>,
 }
 
-#[doc(hidden)]
-impl Scope {
-    /// For bindings: consumes this guard without ending the scope. Returns a number that identifies
-    /// the scope, which the caller later passes to [`Scope::exit`] to end it. Returns `None` if the
-    /// scope could not be entered.
-    pub fn into_token(mut self) -> Option<u64> {
-        self.token.take()
-    }
-
-    /// For bindings: ends a scope of this thread. Returns `false` if it is not open.
-    pub fn exit(token: u64) -> bool {
-        scope::exit(token)
-    }
-}
-
 impl Drop for Scope {
     fn drop(&mut self) {
         if let Some(token) = self.token {
@@ -171,6 +144,7 @@ impl Drop for Scope {
     }
 }
 
+pub(crate) mod binding;
 mod scoped;
 #[cfg(test)]
 #[cfg(not(any(loom, miri)))]

@@ -33,6 +33,7 @@ impl<'a> Request<'a> {
 }
 
 /// Writes the body of the response.
+#[cfg(feature = "receiver")]
 pub(crate) fn encode_response(error: ErrorCode, writer: &mut Writer<'_>) {
     writer.i16(error.number());
 }

@@ -13,10 +13,12 @@ use crate::primitives::end::End;
 /// How much a reader has got. The default stands for nothing.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Cursor {
-    pub(crate) ends: u64,
-    pub(crate) watermarks: u64,
+    /// The position in the receiver's ends.
+    pub ends: u64,
+    /// The position in its watermarks.
+    pub watermarks: u64,
     /// Identifies one state of the list of deleted records.
-    pub(crate) deleted: u64,
+    pub deleted: u64,
 }
 
 impl Cursor {
@@ -59,8 +61,9 @@ impl Request {
     }
 }
 
+/// What is wrong with some bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum DamageKind {
+pub enum DamageKind {
     /// Bytes that are no valid batch.
     Invalid = 0,
     /// The same at the end of a partition.
@@ -71,10 +74,12 @@ pub(crate) enum DamageKind {
 
 /// Unreadable bytes in one of the receiver's files.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Damage {
+pub struct Damage {
+    /// What is wrong with them.
     pub kind: DamageKind,
     /// The path within the receiver's directory.
     pub file: String,
+    /// Their positions in the file.
     pub bytes: Range<u64>,
     /// The time of the next valid batch in the file, or else of the file's last write.
     pub written_ms: i64,
@@ -105,26 +110,29 @@ impl Damage {
 /// An Evidence response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Response {
-    pub(crate) error: ErrorCode,
+    /// The error of the whole request.
+    pub error: ErrorCode,
     /// A random number of the receiver's process, which may have several addresses.
-    pub(crate) receiver_id: i64,
+    pub receiver_id: i64,
     /// The receiver's clock, in Unix milliseconds.
-    pub(crate) now_ms: i64,
-    pub(crate) cursor: Cursor,
+    pub now_ms: i64,
+    /// The cursor for the next request.
+    pub cursor: Cursor,
     /// Whether further ends did not fit. The fields after `ends` are then empty.
-    pub(crate) has_more: bool,
+    pub has_more: bool,
     /// The ends and watermarks after the request's cursor.
-    pub(crate) ends: Vec<End>,
+    pub ends: Vec<End>,
     /// When the receiver was able to store.
-    pub(crate) uptime: Vec<Range<i64>>,
+    pub uptime: Vec<Range<i64>>,
     /// The text of the list of deleted records, if it has changed since the request's cursor.
-    pub(crate) deleted: Option<String>,
+    pub deleted: Option<String>,
     /// What recovery has set aside, and what fetches have skipped.
-    pub(crate) damage: Vec<Damage>,
+    pub damage: Vec<Damage>,
 }
 
 impl Response {
     /// Returns a response that has only a code.
+    #[cfg(feature = "receiver")]
     pub(crate) fn empty(error: ErrorCode) -> Self {
         Self {
             error,

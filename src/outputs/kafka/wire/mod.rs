@@ -16,17 +16,18 @@ pub mod find_coordinator;
 pub mod frame;
 pub mod header;
 pub mod init_producer_id;
+#[cfg(feature = "receiver")]
 pub(crate) mod join_group;
 pub mod list_offsets;
 pub mod metadata;
 pub(crate) mod notice;
 pub mod produce;
-mod reader;
+pub(crate) mod reader;
 pub mod sasl_authenticate;
 pub mod sasl_handshake;
 #[cfg(test)]
 mod tests;
-mod writer;
+pub(crate) mod writer;
 
 pub use header::{ApiKey, RequestHeader};
 pub use reader::{Reader, WireError};

@@ -20,16 +20,21 @@ const EXCEPTION: [&str; 3] = [STACK_TRACE, "exception.type", "exception.message"
 pub(super) const EVENT_TIME: &str = "event.time_ns";
 
 /// What a line can show of a record.
-pub(crate) struct Event<'a, A> {
-    /// The Unix time in seconds, and its fraction in nanoseconds.
-    pub(crate) second: i64,
-    pub(crate) nanos: u32,
+pub struct Event<'a, A> {
+    /// The Unix time in seconds.
+    pub second: i64,
+    /// The fraction of that second.
+    pub nanos: u32,
     /// Whether `{time}` shows nanoseconds rather than milliseconds.
-    pub(crate) shows_nanos: bool,
-    pub(crate) severity: &'a [u8],
-    pub(crate) pid: Option<u32>,
-    pub(crate) message: &'a [u8],
-    pub(crate) attributes: A,
+    pub shows_nanos: bool,
+    /// The name of the severity.
+    pub severity: &'a [u8],
+    /// The ID of the process, if the record has it.
+    pub pid: Option<u32>,
+    /// The message.
+    pub message: &'a [u8],
+    /// The names and values of the attributes.
+    pub attributes: A,
 }
 
 /// What the records that one plan writes have in common.
@@ -42,8 +47,9 @@ pub(crate) struct Pattern<'a> {
     pub(crate) pid: Option<u32>,
 }
 
+/// Renders events as lines of one layout.
 #[derive(Debug)]
-pub(crate) struct Formatter {
+pub struct Formatter {
     layout: Layout,
     has_colour: bool,
     /// The formats of `{time}` with milliseconds and with nanoseconds, and then the layout's own.
@@ -52,7 +58,8 @@ pub(crate) struct Formatter {
 }
 
 impl Formatter {
-    pub(crate) fn new(mut layout: Layout, zone: &Zone, has_colour: bool) -> Self {
+    /// Creates a formatter that shows times in `zone`.
+    pub fn new(mut layout: Layout, zone: &Zone, has_colour: bool) -> Self {
         let literals = layout.parts.iter_mut().map(|part| &mut part.text);
         for text in literals.chain([&mut layout.end]).chain(&mut layout.time_formats) {
             let given = std::mem::take(text);
@@ -75,7 +82,7 @@ impl Formatter {
     }
 
     /// Returns the text of `event`, without a final newline.
-    pub(crate) fn format<'a, A>(&mut self, event: &Event<'a, A>) -> &[u8]
+    pub fn format<'a, A>(&mut self, event: &Event<'a, A>) -> &[u8]
     where
         A: Iterator<Item = Attribute<'a>> + Clone,
     {

@@ -89,7 +89,7 @@ impl Layout {
     }
 
     /// Returns the layout of a terminal without the option. It has the fields of the default line.
-    pub(crate) fn for_terminal() -> Self {
+    pub fn for_terminal() -> Self {
         let layout = Self::parse("{time} {level} {message} {fields}").expect("a valid pattern");
         Self { omitted: Vec::new(), ..layout }
     }

@@ -10,8 +10,8 @@
 
 mod default_line;
 pub(crate) mod foreign_layout;
-mod formatter;
-mod layout;
+pub(crate) mod formatter;
+pub(crate) mod layout;
 
 use std::io::Write as _;
 
@@ -54,7 +54,7 @@ pub(super) struct Display {
 }
 
 /// Returns whether the environment lets a terminal show colours.
-pub(crate) fn allows_colour() -> bool {
+pub fn allows_colour() -> bool {
     let variable = |name: &str| std::env::var_os(name).unwrap_or_default();
     variable("NO_COLOR").is_empty() && variable("TERM") != "dumb"
 }
@@ -487,8 +487,6 @@ mod tests {
         }
     }
 
-    /// Only the command's build is certain to have a time zone database.
-    #[cfg(feature = "cli")]
     #[test]
     fn the_default_line_shows_the_offset_of_its_zone() {
         let style = LineStyle { zone: Zone::load("Asia/Kolkata").unwrap(), ..Default::default() };

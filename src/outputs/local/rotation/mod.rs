@@ -20,7 +20,7 @@
 
 pub(super) mod archive;
 mod copy;
-mod names;
+pub(crate) mod names;
 mod pattern;
 mod schedule;
 #[cfg(test)]
@@ -29,8 +29,6 @@ mod tests;
 use std::ops::Range;
 use std::time::Duration;
 
-#[cfg(feature = "cli")]
-pub(crate) use names::log_globs;
 pub(crate) use pattern::Pattern;
 pub use schedule::RotationInterval;
 pub(crate) use schedule::RotationStart;
@@ -41,7 +39,7 @@ const GZIP: &str = ".gz";
 
 /// The `rotate.*` options, and the time zone to which intervals and names refer.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(crate) struct Rotation {
+pub struct Rotation {
     pub(crate) bytes: Option<u64>,
     pub(crate) interval: Option<RotationInterval>,
     pub(crate) start: Option<RotationStart>,

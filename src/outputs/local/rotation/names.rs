@@ -328,8 +328,7 @@ pub(super) fn claim(log: &Path, pattern: &Pattern) -> io::Result<()> {
 }
 
 /// Returns globs for the log at `log` and all its rotated files.
-#[cfg(feature = "cli")]
-pub(crate) fn log_globs(log: &Path, rotation: &Rotation) -> Vec<String> {
+pub fn log_globs(log: &Path, rotation: &Rotation) -> Vec<String> {
     let own = as_glob(&log.to_string_lossy());
     let mut globs = vec![format!("{own}.????-??*"), own];
     if let Some(pattern) = &rotation.pattern {
@@ -343,7 +342,6 @@ pub(crate) fn log_globs(log: &Path, rotation: &Rotation) -> Vec<String> {
 }
 
 /// Returns a glob that matches `text`.
-#[cfg(feature = "cli")]
 pub(super) fn as_glob(text: &str) -> String {
     text.replace(['*', '[', ']', '{', '}'], "?")
 }

@@ -120,7 +120,6 @@ impl Pattern {
     }
 
     /// Returns globs for the names below the base.
-    #[cfg(feature = "cli")]
     pub(super) fn globs(&self) -> Vec<String> {
         let glob = |format: &str| {
             let glob_of_piece = |piece: &str| {

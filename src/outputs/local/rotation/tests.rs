@@ -193,7 +193,6 @@ fn only_our_files_are_deleted_compressed_or_replaced() {
     assert_eq!(found, expected);
 }
 
-#[cfg(feature = "cli")]
 #[test]
 fn globs_cover_the_rotated_files_and_no_other_logs() {
     let rotation = parse("interval=1d&pattern=./%b%y%%d*.log");
@@ -201,7 +200,7 @@ fn globs_cover_the_rotated_files_and_no_other_logs() {
         [".log", ".log.gz", ".[0-9]*.log", ".[0-9]*.log.gz"]
             .map(|it| format!("/logs/???[0-9][0-9]%d?{it}")),
     );
-    assert_eq!(log_globs("/logs/a".as_ref(), &rotation), Vec::from_iter(expected));
+    assert_eq!(names::log_globs("/logs/a".as_ref(), &rotation), Vec::from_iter(expected));
 }
 
 #[test]
@@ -313,8 +312,6 @@ fn a_move_that_was_interrupted_before_its_last_step_is_not_repeated() {
     assert_eq!(tree(site.dir.path()), ["2020-01-01=lines"]);
 }
 
-/// Only the command's build is certain to have a time zone database.
-#[cfg(feature = "cli")]
 mod zones {
     use super::*;
 

@@ -12,7 +12,7 @@ use crate::outputs::transport::host::parse_host;
 use crate::outputs::transport::private_file;
 
 /// Reads the server list from a file.
-pub(crate) struct FileSource {
+pub struct FileSource {
     path: PathBuf,
     port: u16,
 }
@@ -20,7 +20,7 @@ pub(crate) struct FileSource {
 impl FileSource {
     /// Creates a source for the file at `path`, which need not exist yet. `port` is used for
     /// entries without a port.
-    pub(crate) fn new(path: PathBuf, port: u16) -> Self {
+    pub fn new(path: PathBuf, port: u16) -> Self {
         Self { path, port }
     }
 }

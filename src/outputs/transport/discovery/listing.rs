@@ -11,9 +11,10 @@ const SKIPPED_MAX: usize = 16;
 
 /// An entry that cannot be used. It may stand for a server that holds records.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Skipped {
+pub struct Skipped {
     /// The file's line, the DNS name or the ZooKeeper node.
     pub place: String,
+    /// Why it was skipped.
     pub reason: String,
 }
 
@@ -31,7 +32,7 @@ impl fmt::Display for Skipped {
 
 /// From 1 to [`HOSTS_MAX`] distinct hosts.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Listing {
+pub struct Listing {
     /// The hosts of each priority, the preferred ones first. No group is empty.
     pub groups: Vec<Hosts>,
     pub skipped: Vec<Skipped>,

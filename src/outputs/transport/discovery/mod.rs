@@ -15,12 +15,12 @@ use crate::outputs::transport::private_file::Unreadable;
 use crate::primitives::own_thread;
 use crate::sys::sync::mutex::{Condvar, Mutex};
 
-mod file;
-mod listing;
+pub(crate) mod file;
+pub(crate) mod listing;
 #[cfg(feature = "srv")]
 mod srv;
 #[cfg(feature = "zookeeper")]
-mod zookeeper;
+pub(crate) mod zookeeper;
 
 pub(crate) use file::FileSource;
 pub(crate) use listing::{Listing, Skipped};
@@ -28,8 +28,6 @@ pub(crate) use listing::{Listing, Skipped};
 pub(crate) use srv::SrvSource;
 #[cfg(feature = "zookeeper")]
 pub(crate) use zookeeper::ZooKeeperSource;
-#[cfg(all(feature = "zookeeper", feature = "cli"))]
-pub(crate) use zookeeper::{create_node, creation_time};
 
 /// The maximum number of hosts in a server list, which is the load balancer's limit on endpoints.
 pub(crate) const HOSTS_MAX: usize = 1024;
@@ -38,10 +36,10 @@ pub(crate) const HOSTS_MAX: usize = 1024;
 const CLOSE_TIMEOUT: Duration = Duration::from_millis(250);
 
 /// A server list: host names or addresses, each with its port.
-pub(crate) type Hosts = Vec<(String, u16)>;
+pub type Hosts = Vec<(String, u16)>;
 
 /// A provider of the current server list.
-pub(crate) trait HostSource: Send {
+pub trait HostSource: Send {
     /// Fetches the current server list. May block, subject to the source's own timeouts.
     fn hosts(&mut self) -> Result<Listing, DiscoveryError>;
 
@@ -53,7 +51,7 @@ pub(crate) trait HostSource: Send {
 
 /// Why the server list could not be fetched. The previous list stays in use.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum DiscoveryError {
+pub enum DiscoveryError {
     #[error("discovery.file: {0}")]
     Unreadable(#[from] Unreadable),
     /// Every entry was skipped. This is the first one.

@@ -10,9 +10,6 @@ use crate::outputs::transport::tls::{Material, TlsError, Verification};
 #[derive(Clone, Debug)]
 pub enum Connector {}
 
-#[derive(Clone, Debug)]
-pub enum Acceptor {}
-
 #[derive(Debug)]
 pub enum Session {}
 
@@ -22,20 +19,6 @@ impl Connector {
     }
 
     pub fn start(&self, _server_name: &str) -> Result<Session, TlsError> {
-        match *self {}
-    }
-}
-
-impl Acceptor {
-    pub fn new(_material: &Material) -> Result<Self, TlsError> {
-        Err(TlsError::NotBuilt)
-    }
-
-    pub fn admits_peer_of(&self, _session: &Session) -> bool {
-        match *self {}
-    }
-
-    pub fn start(&self) -> Result<Session, TlsError> {
         match *self {}
     }
 }

@@ -19,11 +19,11 @@ use crate::outputs::transport::tls::{
 
 /// Creates client sessions. Cheap to clone.
 #[derive(Clone, Debug)]
-pub(crate) struct Connector(Arc<ClientConfig>);
+pub struct Connector(Arc<ClientConfig>);
 
 /// Creates server sessions. Cheap to clone.
 #[derive(Clone, Debug)]
-pub(crate) struct Acceptor {
+pub struct Acceptor {
     config: Arc<ServerConfig>,
     /// `None` if clients need no certificate.
     verifier: Option<Arc<ClientVerifier>>,
@@ -31,7 +31,7 @@ pub(crate) struct Acceptor {
 
 impl Connector {
     /// Fails if a certificate or key is invalid, or if they do not match.
-    pub(crate) fn new(material: &Material, verification: Verification) -> Result<Self, TlsError> {
+    pub fn new(material: &Material, verification: Verification) -> Result<Self, TlsError> {
         let bundle = Bundle::parse(material.authorities.as_deref())?;
         let mut own = material.identity.as_ref().map(identity::parse).transpose()?;
         if let Some(own) = &mut own {
@@ -53,8 +53,7 @@ impl Connector {
     }
 
     /// Returns the rustls configuration, for clients that do their own I/O.
-    #[cfg(feature = "cli")]
-    pub(crate) fn into_config(self) -> Arc<ClientConfig> {
+    pub fn into_config(self) -> Arc<ClientConfig> {
         self.0
     }
 
@@ -71,7 +70,7 @@ impl Connector {
 impl Acceptor {
     /// Creates an acceptor with the identity in `material`, which is required. If `material` has
     /// CAs, clients must present a certificate that one of them has signed.
-    pub(crate) fn new(material: &Material) -> Result<Self, TlsError> {
+    pub fn new(material: &Material) -> Result<Self, TlsError> {
         let provider = Arc::new(provider());
         let Some(identity) = &material.identity else {
             return Err(TlsError::unusable(CERTIFICATE)(
@@ -99,29 +98,30 @@ impl Acceptor {
     }
 
     /// Whether both admit the same clients.
-    pub(crate) fn has_authorities_of(&self, other: &Self) -> bool {
+    pub fn has_authorities_of(&self, other: &Self) -> bool {
         self.verifier == other.verifier
     }
 
     /// Whether a client with this `chain` of certificates could connect now.
-    pub(crate) fn admits(&self, chain: &[CertificateDer<'_>]) -> bool {
+    pub fn admits(&self, chain: &[CertificateDer<'_>]) -> bool {
         let Some(verifier) = &self.verifier else { return true };
         let Some((leaf, intermediates)) = chain.split_first() else { return false };
         verifier.verify_client_cert(leaf, intermediates, UnixTime::now()).is_ok()
     }
 
     /// Like [`Acceptor::admits`], for a session that an earlier acceptor has started.
+    #[cfg(feature = "receiver")]
     pub(crate) fn admits_peer_of(&self, session: &Session) -> bool {
         self.admits(session.peer_chain())
     }
 
     /// Returns the rustls configuration, for servers that do their own I/O.
-    #[cfg(feature = "cli")]
-    pub(crate) fn to_config(&self) -> ServerConfig {
+    pub fn to_config(&self) -> ServerConfig {
         ServerConfig::clone(&self.config)
     }
 
     /// Starts a session for a newly accepted client.
+    #[cfg(feature = "receiver")]
     pub(crate) fn start(&self) -> Result<Session, TlsError> {
         let connection = rustls::ServerConnection::new(self.config.clone())
             .map_err(|error| TlsError::unusable("TLS session")(error.to_string()))?;

@@ -13,7 +13,7 @@ const BAD_SIGNATURE: &str = "a signature does not match; check that the CA file 
 
 /// Describes the cause of `error` and how to fix it. `is_client` says which side saw the error, and
 /// so whose options can fix it.
-pub(crate) fn explain(error: &Error, is_client: bool) -> String {
+pub fn explain(error: &Error, is_client: bool) -> String {
     if let Some(defect) = defect::of(error) {
         return format!("TLS: invalid peer certificate: {defect}");
     }

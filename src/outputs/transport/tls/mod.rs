@@ -27,11 +27,11 @@ mod certificate;
 #[cfg(feature = "tls")]
 mod client_verifier;
 #[cfg(feature = "tls")]
-mod config;
+pub(crate) mod config;
 #[cfg(feature = "tls")]
 mod defect;
 #[cfg(feature = "tls")]
-mod explain;
+pub(crate) mod explain;
 #[cfg(feature = "tls")]
 mod identity;
 mod material;
@@ -53,14 +53,17 @@ use absent as config;
 #[cfg(not(feature = "tls"))]
 use absent as session;
 
-pub(crate) use config::{Acceptor, Connector};
-#[cfg(feature = "cli")]
-pub(crate) use explain::explain;
+#[cfg(feature = "receiver")]
+pub(crate) use config::Acceptor;
+pub(crate) use config::Connector;
 pub use material::Files;
-pub(crate) use material::{Identity, Material};
+#[cfg(feature = "tls")]
+pub(crate) use material::Identity;
+pub(crate) use material::Material;
 pub(crate) use session::Session;
 
 /// The limit on encrypted bytes that one connection buffers.
+#[cfg(feature = "tls")]
 pub(crate) const TLS_BUFFER_BYTES_MAX: usize = 256 << 10;
 
 /// What error messages call the file of trusted CA certificates.
@@ -70,7 +73,7 @@ const KEY: &str = "key";
 
 /// What a client checks in a server's certificate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Verification {
+pub enum Verification {
     /// The name, and the CA against the CA file or, without one, the system's roots.
     Full,
     /// Like `Full`, but the system's roots are trusted beside the CA file.
@@ -83,6 +86,7 @@ pub(crate) enum Verification {
 
 /// Why TLS could not be set up. The message never contains key material.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
+#[allow(missing_docs, reason = "the messages describe the variants")]
 pub enum TlsError {
     #[error("this build of logdrive has no TLS: build it with the feature `tls`")]
     NotBuilt,

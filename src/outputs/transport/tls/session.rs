@@ -7,6 +7,7 @@ use std::io::{IoSlice, Read, Write};
 use std::{fmt, io};
 
 use mio::net::TcpStream;
+#[cfg(feature = "receiver")]
 use rustls::pki_types::CertificateDer;
 
 use crate::outputs::transport::nonblocking::{retry, send};
@@ -109,6 +110,7 @@ impl Session {
     }
 
     /// Returns the peer's verified certificate, followed by the others that it has sent.
+    #[cfg(feature = "receiver")]
     pub(super) fn peer_chain(&self) -> &[CertificateDer<'static>] {
         self.tls.peer_certificates().unwrap_or_default()
     }

@@ -44,7 +44,7 @@ pub(super) const COUNT_MAX: u64 = 1 << 62;
 
 /// The reason why an orphan could not be adopted. Its files are kept.
 #[derive(Debug, Error)]
-pub(crate) enum AdoptError {
+pub enum AdoptError {
     /// The spool could not be opened.
     #[error("the spool cannot be recovered: {0}")]
     Spool(#[from] SpoolError),
@@ -600,7 +600,7 @@ impl OrphanRings {
 }
 
 #[cfg(test)]
-#[cfg(all(target_os = "linux", feature = "cli"))]
+#[cfg(target_os = "linux")]
 mod kill_tests;
 #[cfg(test)]
 #[cfg(target_os = "linux")]

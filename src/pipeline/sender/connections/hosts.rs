@@ -20,7 +20,7 @@ use crate::primitives::sort;
 const FILE_WAIT: Duration = Duration::from_secs(1);
 
 /// The primary and standby hosts.
-pub(crate) struct Hosts {
+pub struct Hosts {
     /// The discovery thread. `None` if the URL lists the hosts itself, or if the thread could not
     /// start.
     discovery: Option<discovery::Discovery>,
@@ -39,7 +39,7 @@ pub(crate) struct Hosts {
 impl Hosts {
     /// Creates the host list from the URL. If the URL names a discovery service instead of the
     /// servers, the list is empty until the first discovery result.
-    pub(crate) fn new(settings: &Settings) -> Self {
+    pub fn new(settings: &Settings) -> Self {
         let endpoint = |(index, (host, port)): (usize, (String, u16))| load_balancer::Endpoint {
             id: host_endpoint(index),
             host,
@@ -112,12 +112,12 @@ impl Hosts {
     }
 
     /// Returns all hosts in priority order, including the standbys that are not in use.
-    pub(crate) fn all(&self) -> impl Iterator<Item = &load_balancer::Endpoint> {
+    pub fn all(&self) -> impl Iterator<Item = &load_balancer::Endpoint> {
         self.groups.iter().flatten()
     }
 
     /// Returns how to look up `name`. A broker that has the name of an SRV target is that target.
-    pub(crate) fn kind_of(&self, name: &str) -> NameKind {
+    pub fn kind_of(&self, name: &str) -> NameKind {
         let is_target = |host: &load_balancer::Endpoint| host.host == name && !is_of_option(host);
         if self.are_srv_targets && self.all().any(is_target) {
             NameKind::Absolute
@@ -128,7 +128,7 @@ impl Hosts {
 
     /// Starts the discovery thread if one is configured and not running. A failure is counted, and
     /// the next call tries again. `waker` is woken for each new list.
-    pub(crate) fn start(&mut self, settings: &Settings, waker: Waker) {
+    pub fn start(&mut self, settings: &Settings, waker: Waker) {
         if self.discovery.is_some() {
             return;
         }
@@ -151,7 +151,7 @@ impl Hosts {
     }
 
     /// Applies the latest discovery result. Returns whether there was one.
-    pub(crate) fn update(&mut self) -> bool {
+    pub fn update(&mut self) -> bool {
         let found = self.discovery.as_ref().and_then(discovery::Discovery::take);
         let Some(found) = found else { return false };
 
@@ -187,13 +187,12 @@ impl Hosts {
 
     /// Returns the endpoints to connect to: the primary hosts, and any standbys that currently
     /// replace them.
-    pub(crate) fn endpoints(&self) -> Vec<load_balancer::Endpoint> {
+    pub fn endpoints(&self) -> Vec<load_balancer::Endpoint> {
         self.groups[..=self.promoted].concat()
     }
 
     /// Returns the unusable entries of the list that is in use.
-    #[cfg_attr(not(feature = "receiver"), expect(dead_code, reason = "only readers need them"))]
-    pub(crate) fn skipped(&self) -> &[Skipped] {
+    pub fn skipped(&self) -> &[Skipped] {
         &self.skipped
     }
 
@@ -205,7 +204,7 @@ impl Hosts {
     }
 
     /// Returns whether the latest discovery attempt has given no list.
-    pub(crate) fn has_failed(&self) -> bool {
+    pub fn has_failed(&self) -> bool {
         self.discovery.as_ref().map_or(self.starts_failed > 0, discovery::Discovery::has_failed)
     }
 
@@ -216,7 +215,7 @@ impl Hosts {
     }
 
     /// Returns the error of the latest discovery attempt, or an empty string.
-    pub(crate) fn last_failure(&self) -> String {
+    pub fn last_failure(&self) -> String {
         match &self.discovery {
             Some(discovery) => discovery.last_failure(),
             None if self.starts_failed > 0 => "cannot start the discovery thread".to_owned(),

@@ -36,7 +36,7 @@ pub(crate) struct MarkerWriter {
 impl MarkerWriter {
     /// Returns `None` if a client with these `settings` writes no backlog markers.
     pub(crate) fn new(settings: &Settings) -> Option<Self> {
-        #[cfg(all(test, feature = "receiver"))]
+        #[cfg(test)]
         if crate::primitives::simulated::now().is_some() {
             return None;
         }

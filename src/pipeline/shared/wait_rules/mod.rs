@@ -59,9 +59,9 @@ const NETWORK_STALL: Duration = Duration::from_millis(500);
 /// The time that a failing destination gets to recover, for example by reconnecting.
 pub(crate) const RETRY_TIME: Duration = Duration::from_millis(100);
 /// The longest that a silent server delays the exit, unless `close.deadline` is set.
-pub(crate) const NETWORK_EXIT: Duration = Duration::from_secs(2);
+pub const NETWORK_EXIT: Duration = Duration::from_secs(2);
 /// The longest that a server which keeps acknowledging delays the close and the exit together.
-pub(crate) const EXTENDED_END: Duration = Duration::from_secs(30);
+pub const EXTENDED_END: Duration = Duration::from_secs(30);
 /// The time that a server which answers with errors gets to accept a retry.
 const REFUSAL_TIME: Duration = Duration::from_secs(1);
 /// The time that a slow server gets to answer. It ends just before a default exit would give up.

@@ -51,7 +51,6 @@ pub struct SpoolView {
 /// A summary of the pending batches that have Kafka sequence numbers for one producer ID, epoch and
 /// partition. A retry uses the same numbers, so that the server can detect duplicates.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[cfg_attr(feature = "cli", derive(serde::Serialize))]
 pub struct Bound {
     /// The topic.
     pub topic: String,
@@ -105,23 +104,22 @@ pub(crate) fn read_within(
 }
 
 /// A batch with records that are neither delivered nor counted as lost.
-#[cfg(feature = "cli")]
-pub(crate) struct PendingBatch<'a> {
-    pub(crate) topic: &'a str,
+pub struct PendingBatch<'a> {
+    /// The batch's topic.
+    pub topic: &'a str,
     /// The Kafka batch header.
-    pub(crate) header: &'a [u8],
+    pub header: &'a [u8],
     /// The records, which may be compressed.
-    pub(crate) body: &'a [u8],
+    pub body: &'a [u8],
     /// The number of the batch's first record in its spool.
-    pub(crate) first_record: u64,
+    pub first_record: u64,
     /// The numbers of the pending records, in ascending order.
-    pub(crate) pending: &'a [std::ops::Range<u64>],
+    pub pending: &'a [std::ops::Range<u64>],
 }
 
 /// Calls `visit` with each pending batch of `instance` in `dir`, oldest first, until that returns
 /// an error. Returns whether the whole spool was readable. One that is gone is empty.
-#[cfg(feature = "cli")]
-pub(crate) fn for_each_batch<E>(
+pub fn for_each_batch<E>(
     dir: &Path,
     instance: InstanceId,
     visit: &mut dyn FnMut(&PendingBatch<'_>) -> Result<(), E>,
@@ -147,7 +145,6 @@ pub(crate) fn for_each_batch<E>(
 
 /// Returns whether the spool in `dir` is gone or has no segment, although it has not released all
 /// records below `end`.
-#[cfg(feature = "cli")]
 pub(crate) fn lacks_segments(dir: &Path, end: u64) -> bool {
     let Ok(paths) = segment_paths(dir) else { return matches!(dir.try_exists(), Ok(false)) };
     if !paths.is_empty() {

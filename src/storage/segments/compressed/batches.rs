@@ -184,7 +184,7 @@ fn is_identified(header: &Header, records: &[u8]) -> bool {
 }
 
 /// The batches of a decompressed block.
-pub(crate) struct Batches {
+pub struct Batches {
     contents: Vec<u8>,
     entries: Vec<Entry>,
 }
@@ -229,10 +229,7 @@ impl Batches {
     }
 
     /// Returns the position, header and body of each batch that starts within `positions`.
-    pub(crate) fn within(
-        &self,
-        positions: Range<u64>,
-    ) -> impl Iterator<Item = (u64, &Header, &[u8])> {
+    pub fn within(&self, positions: Range<u64>) -> impl Iterator<Item = (u64, &Header, &[u8])> {
         let first = self.entries.partition_point(|entry| entry.position < positions.start);
         self.entries[first..]
             .iter()

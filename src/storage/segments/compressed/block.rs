@@ -52,7 +52,7 @@ fn nanos(time: Option<SystemTime>) -> u64 {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct BlockHeader {
+pub struct BlockHeader {
     pub(super) original: Original,
     /// The bytes of the original segment that the block holds.
     pub(super) positions: Range<u64>,
@@ -118,7 +118,7 @@ impl BlockHeader {
 }
 
 /// A block as it is stored.
-pub(crate) struct Block {
+pub struct Block {
     pub header: BlockHeader,
     pub(super) frame: Vec<u8>,
 }
@@ -147,7 +147,7 @@ impl Block {
     }
 
     /// Decompresses the block. Returns `None` if it is damaged.
-    pub(crate) fn decompress(&self) -> Option<Batches> {
+    pub fn decompress(&self) -> Option<Batches> {
         if crc32c(&self.frame) != self.header.frame_crc {
             return None;
         }

@@ -10,7 +10,7 @@ use crate::storage::slots::notes::Notes;
 
 /// What a slot says about the client that has written its records.
 #[derive(Clone, Copy)]
-pub(crate) struct Label<'a> {
+pub struct Label<'a> {
     pub(super) name: &'a str,
     pub(super) destination: Option<&'a Destination>,
     pub(super) notes: &'a Notes,
@@ -18,7 +18,7 @@ pub(crate) struct Label<'a> {
 
 /// One destination of a client.
 #[derive(Clone, Copy)]
-pub(crate) struct Claimant<'a> {
+pub struct Claimant<'a> {
     /// The name of its own slots.
     pub(crate) name: &'a str,
     /// `None` if its destination is unknown, as for tools that only inspect slots.
@@ -31,7 +31,7 @@ pub(crate) struct Claimant<'a> {
 
 impl<'a> Claimant<'a> {
     /// Returns a client with the name of `slot`, such as a command opens to deliver it.
-    pub(crate) fn in_place_of(slot: Label<'a>, adopter: Option<&'a Adopter>) -> Self {
+    pub fn in_place_of(slot: Label<'a>, adopter: Option<&'a Adopter>) -> Self {
         Self { name: slot.name, adopter, service: None, program: None }
     }
 }
@@ -45,7 +45,7 @@ pub(crate) enum Login {
 
 /// Whether a [`Claimant`] may deliver a slot's records, and why.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Claim {
+pub enum Claim {
     /// They were written for its destination and tenant.
     Ours,
     /// The slot has its name, and records no destination.
@@ -56,6 +56,7 @@ pub(crate) enum Claim {
     OtherProgram,
     /// The slot has another name, or goes to another destination of the same client.
     OtherName,
+    /// The slot has the client's name, but another destination.
     OtherDestination,
     /// They have its URL, but were for another standard output, such as an earlier run's pipe.
     OtherStream,
@@ -64,7 +65,8 @@ pub(crate) enum Claim {
 }
 
 impl Claim {
-    pub(crate) fn may_deliver(self) -> bool {
+    /// Returns whether the client may send the slot's records.
+    pub fn may_deliver(self) -> bool {
         matches!(self, Self::Ours | Self::UnknownDestination | Self::Discarded)
     }
 
@@ -74,7 +76,8 @@ impl Claim {
     }
 }
 
-pub(crate) fn claim(slot: Label<'_>, client: Claimant<'_>) -> Claim {
+/// Decides whether a slot's records are for `client`, and otherwise why not.
+pub fn claim(slot: Label<'_>, client: Claimant<'_>) -> Claim {
     let Label { name, destination, notes } = slot;
     let programs = client.program.zip(notes.program.as_ref());
     if programs.is_some_and(|(own, other)| own != other) {
@@ -112,7 +115,7 @@ pub(crate) fn claim(slot: Label<'_>, client: Claimant<'_>) -> Claim {
 ///
 /// It may exit first, so this only spares a warning. Whoever can deliver the orphan tries to, and
 /// the lock decides.
-pub(crate) fn may_adopt(slot: &FoundSlot, orphan: &FoundSlot) -> bool {
+pub fn may_adopt(slot: &FoundSlot, orphan: &FoundSlot) -> bool {
     let searches_there = || [slot.spool_root(), slot.ring_root()].contains(&orphan.spool_root());
     if slot.owner == Owner::Dead || !searches_there() {
         return false;

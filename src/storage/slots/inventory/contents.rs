@@ -9,13 +9,13 @@ use crate::storage::slots::inventory::found::FoundSlot;
 pub(crate) const COUNTED_BYTES_MAX: u64 = 32 << 20;
 
 /// What waits in a slot's spool and, if its owner is dead, in its rings and flight recorder.
-pub(crate) struct Contents {
+pub struct Contents {
     /// The spool, or why it cannot be listed. One that is gone is empty.
-    pub(crate) spool: Result<SpoolView, String>,
+    pub spool: Result<SpoolView, String>,
     /// `None` unless a dead owner has left a readable arena.
-    pub(crate) in_rings: Option<u64>,
+    pub in_rings: Option<u64>,
     /// False if some segment is damaged, or was beyond the budget.
-    pub(crate) has_all_segments: bool,
+    pub has_all_segments: bool,
     pub(crate) has_unreadable_rings: bool,
 }
 
@@ -37,19 +37,18 @@ impl Contents {
     }
 
     /// Reads all of the slot.
-    #[cfg(feature = "cli")]
-    pub(crate) fn of(slot: &FoundSlot) -> Self {
+    pub fn of(slot: &FoundSlot) -> Self {
         let mut unlimited = u64::MAX;
         Self::within(slot, &mut unlimited)
     }
 
     /// Returns the number of records that could be read.
-    pub(crate) fn records(&self) -> u64 {
+    pub fn records(&self) -> u64 {
         self.spool.as_ref().map_or(0, |view| view.records) + self.in_rings.unwrap_or(0)
     }
 
     /// Returns whether the slot has no others.
-    pub(crate) fn is_exact(&self) -> bool {
+    pub fn is_exact(&self) -> bool {
         self.spool.is_ok() && self.has_all_segments && !self.has_unreadable_rings
     }
 }

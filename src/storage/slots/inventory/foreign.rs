@@ -16,17 +16,19 @@ use crate::sys::fs::lock::LOCK_FILE;
 use crate::sys::fs::{file, owner};
 
 /// A directory of another user in which records wait, or which we may not read to find that out.
-pub(crate) struct ForeignBacklog {
-    pub(crate) dir: PathBuf,
-    pub(crate) user: u32,
+pub struct ForeignBacklog {
+    /// The directory.
+    pub dir: PathBuf,
+    /// The ID of its owner.
+    pub user: u32,
     /// The spool root, or the ring root if the spool is out of sight.
     pub(crate) root: PathBuf,
     /// `None` if the root itself is unreadable.
-    pub(crate) name: Option<String>,
+    pub name: Option<String>,
     /// `None` if the directory is above the slots.
-    pub(crate) instance: Option<InstanceId>,
+    pub instance: Option<InstanceId>,
     /// `None` if the directory is unreadable. Its process may then still be running.
-    pub(crate) orphan: Option<FoundSlot>,
+    pub orphan: Option<FoundSlot>,
     /// The records that could be counted.
     pub(crate) records: u64,
     /// Whether there are no others.
@@ -35,14 +37,13 @@ pub(crate) struct ForeignBacklog {
 
 impl ForeignBacklog {
     /// Returns whether the directory may be another program's, which only shares the root.
-    #[cfg(feature = "cli")]
-    pub(crate) fn may_be_unrelated(&self) -> bool {
+    pub fn may_be_unrelated(&self) -> bool {
         let is_marked = fs::metadata(&self.dir).is_ok_and(|it| file::is_sticky(&it));
         self.dir.parent() == Some(&self.root) && !is_marked
     }
 
     /// Returns what identifies the backlog. A slot may have a directory under each root.
-    pub(crate) fn key(&self) -> Result<InstanceId, PathBuf> {
+    pub fn key(&self) -> Result<InstanceId, PathBuf> {
         self.instance.ok_or_else(|| self.dir.clone())
     }
 
@@ -69,18 +70,14 @@ impl ForeignBacklog {
 }
 
 /// Returns the owner of the slot directory `dir`, if that is another user.
-pub(crate) fn other_user(dir: &Path) -> Option<u32> {
+pub fn other_user(dir: &Path) -> Option<u32> {
     let metadata = fs::metadata(dir).ok()?;
     (!owner::is_own(dir, &metadata)).then(|| metadata.uid())
 }
 
 /// Lists the backlogs of other users under `roots`: those of the client `service`, or else all.
 /// An orphan does not count while a running process [may adopt](may_adopt) it.
-pub(crate) fn find_foreign(
-    scan: &Scan,
-    roots: &[PathBuf],
-    service: Option<&str>,
-) -> Vec<ForeignBacklog> {
+pub fn find_foreign(scan: &Scan, roots: &[PathBuf], service: Option<&str>) -> Vec<ForeignBacklog> {
     let mut found = find_unreadable(scan, roots, service);
 
     let orphans = search(scan, roots, service, Owners::Dead).into_iter();
@@ -100,7 +97,7 @@ pub(crate) fn find_foreign(
 }
 
 /// Lists the directories that may hide slots under `roots`: of the client `service`, or of any.
-pub(crate) fn find_unreadable(
+pub fn find_unreadable(
     scan: &Scan,
     roots: &[PathBuf],
     service: Option<&str>,

@@ -22,7 +22,7 @@ use crate::sys::fs::lock::SlotLock;
 
 /// Whether the process that owns a slot is running.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Owner {
+pub enum Owner {
     /// The process holds the slot's lock, or is running although it has lost the lock.
     Alive,
     /// The process has exited, so the slot is an orphan.
@@ -33,7 +33,7 @@ pub(crate) enum Owner {
 
 /// A description of a slot on disk, which any process may own.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct FoundSlot {
+pub struct FoundSlot {
     /// The application's name.
     pub name: String,
     /// The name of the client, if the slot belongs to one of several destinations of that client.
@@ -56,12 +56,13 @@ pub(crate) struct FoundSlot {
     pub unreadable_arena_bytes: Option<u64>,
     /// Whether the owning process is running.
     pub owner: Owner,
+    /// What the slot states about its client.
     pub notes: Notes,
 }
 
 impl FoundSlot {
     /// Returns the `name` of the client that created the slot.
-    pub(crate) fn service(&self) -> &str {
+    pub fn service(&self) -> &str {
         self.client.as_ref().unwrap_or(&self.name)
     }
 
@@ -71,32 +72,33 @@ impl FoundSlot {
         Some(Left { name: &self.name, destination, beside: &self.notes.beside })
     }
 
-    pub(crate) fn label(&self) -> Label<'_> {
+    /// Returns what [`claim`](super::claim::claim) needs of the slot.
+    pub fn label(&self) -> Label<'_> {
         Label { name: &self.name, destination: self.destination.as_ref(), notes: &self.notes }
     }
 
     /// Returns the user to whom the slot belongs, unless that is this process's.
-    pub(crate) fn other_user(&self) -> Option<u32> {
+    pub fn other_user(&self) -> Option<u32> {
         foreign::other_user(&self.spool_dir).or_else(|| foreign::other_user(&self.ring_dir))
     }
 
     /// Returns the URL by which messages and `drain --from` name the slot's destination.
-    pub(crate) fn destination_name(&self) -> Option<String> {
+    pub fn destination_name(&self) -> Option<String> {
         Some(self.destination.as_ref()?.name(self.notes.url.as_deref()))
     }
 
     /// Returns the directory that is `spool.dir` for this slot.
-    pub(crate) fn spool_root(&self) -> &Path {
+    pub fn spool_root(&self) -> &Path {
         root_of(&self.spool_dir)
     }
 
     /// Returns the directory that is `ring.dir` for this slot.
-    pub(crate) fn ring_root(&self) -> &Path {
+    pub fn ring_root(&self) -> &Path {
         root_of(&self.ring_dir)
     }
 
     /// Returns whether the spool is in a `/var/tmp` that this process cannot see.
-    pub(crate) fn has_hidden_spool(&self) -> bool {
+    pub fn has_hidden_spool(&self) -> bool {
         self.ring_dir != self.spool_dir
             && !self.spool_dir.exists()
             && self.notes.has_other_var_tmp(self.spool_root())
@@ -104,35 +106,32 @@ impl FoundSlot {
 
     /// Returns whether the spool may exist although this process cannot find it. A client that
     /// created its directories would take its records for lost.
-    #[cfg(feature = "cli")]
-    pub(crate) fn is_out_of_reach(&self) -> bool {
+    pub fn is_out_of_reach(&self) -> bool {
         // In the owner's `/var/tmp`, a missing root was deleted. Any other may not be mounted.
         self.has_hidden_spool() || (self.notes.var_tmp.is_none() && !self.spool_root().is_dir())
     }
 
     /// Returns when the slot was created, if that is known.
-    #[cfg(feature = "cli")]
-    pub(crate) fn created(&self) -> Option<std::time::SystemTime> {
+    pub fn created(&self) -> Option<std::time::SystemTime> {
         // The lock file is never written.
         let lock = self.spool_dir.join(crate::sys::fs::lock::LOCK_FILE);
         fs::metadata(lock).and_then(|lock| lock.modified()).ok()
     }
 
     /// Returns the path of the arena, if the owner is dead and has left one.
-    pub(crate) fn orphaned_arena(&self) -> Option<PathBuf> {
+    pub fn orphaned_arena(&self) -> Option<PathBuf> {
         let is_left = self.owner == Owner::Dead && self.arena_bytes.is_some();
         is_left.then(|| self.ring_dir.join(ARENA_FILE))
     }
 
     /// Returns when the oldest record in that arena was logged, in Unix milliseconds.
-    #[cfg(feature = "cli")]
-    pub(crate) fn in_arena_since_ms(&self) -> Option<u64> {
+    pub fn in_arena_since_ms(&self) -> Option<u64> {
         crate::storage::inspect::rings::waiting_since_ms(&self.orphaned_arena()?, self.instance)
     }
 
     /// Returns whether the arena is gone although its owner has not closed the client, as after a
     /// reboot. Any records that were only there are lost.
-    pub(crate) fn has_lost_rings(&self) -> bool {
+    pub fn has_lost_rings(&self) -> bool {
         // The spool is created after the arena.
         let had_rings = || self.notes.has_open_rings && self.spool_dir.join(LEDGER_FILE).exists();
         let was_erased = self.notes.is_erased && !self.notes.has_only_end_of(self.instance);
@@ -142,14 +141,14 @@ impl FoundSlot {
     }
 
     /// Returns whether the owner has left rings that a power failure may have made stale.
-    pub(crate) fn has_rings_of_another_boot(&self) -> bool {
+    pub fn has_rings_of_another_boot(&self) -> bool {
         let is_closed = self.notes.records_of(self.instance).is_some();
         let arena = self.orphaned_arena().filter(|_| !is_closed);
         arena.is_some_and(|arena| crate::storage::inspect::rings::is_of_another_boot(&arena))
     }
 
     /// Returns whether the spool is gone too, with any records that were not delivered.
-    pub(crate) fn has_lost_spool(&self) -> bool {
+    pub fn has_lost_spool(&self) -> bool {
         let has_ledger =
             || self.spool_dir.join(LEDGER_FILE).metadata().is_ok_and(|it| it.len() > 0);
         self.notes.is_erased && self.has_lost_rings() && !has_ledger()
@@ -157,8 +156,7 @@ impl FoundSlot {
 
     /// Returns whether a dead owner has left records in its spool whose files are missing. They
     /// were deleted, or their file system is not mounted.
-    #[cfg(feature = "cli")]
-    pub(crate) fn has_missing_files(&self) -> bool {
+    pub fn has_missing_files(&self) -> bool {
         use crate::storage::inspect::{rings, spool};
 
         // After a reboot, `has_lost_spool` applies instead.
@@ -173,14 +171,15 @@ impl FoundSlot {
     }
 
     /// Returns whether the slot has loss reports that its destination has not received.
-    pub(crate) fn has_unreported_losses(&self) -> bool {
+    pub fn has_unreported_losses(&self) -> bool {
         loss_files::have_unreported(&self.spool_dir) || loss_files::have_unreported(&self.ring_dir)
     }
 }
 
 /// Which slots to list.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Owners {
+pub enum Owners {
+    /// Those of running and of dead processes.
     Any,
     /// This is much cheaper while many processes are running.
     Dead,
@@ -188,13 +187,13 @@ pub(crate) enum Owners {
 
 /// Lists the slots under the spool root `root`, sorted by name and instance. Other entries are
 /// ignored. Fails if `root` cannot be listed.
-pub(crate) fn find(root: &Path) -> io::Result<Vec<FoundSlot>> {
+pub fn find(root: &Path) -> io::Result<Vec<FoundSlot>> {
     fs::read_dir(root)?;
     Ok(find_by(&Scan::default(), root))
 }
 
 /// Like [`find`], but continues `scan`. A root that cannot be listed has no slots.
-pub(crate) fn find_by(scan: &Scan, root: &Path) -> Vec<FoundSlot> {
+pub fn find_by(scan: &Scan, root: &Path) -> Vec<FoundSlot> {
     let mut found = Vec::new();
     for name in scan.names(root, None) {
         add_by_spools(&mut found, scan, Location::new(root, root, &name), Owners::Any);
@@ -206,7 +205,7 @@ pub(crate) fn find_by(scan: &Scan, root: &Path) -> Vec<FoundSlot> {
 /// Lists the slots whose spool or arena is under one of `roots`, or in a fallback root there: those
 /// of all destinations of the client `service`, including former ones, or else all. Directories
 /// that cannot be listed are skipped.
-pub(crate) fn search(
+pub fn search(
     scan: &Scan,
     roots: &[PathBuf],
     service: Option<&str>,

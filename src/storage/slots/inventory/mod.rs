@@ -10,13 +10,13 @@
 //! takes its lock and checks again, and each search for orphans to adopt begins with a new scan.
 
 pub(crate) mod claim;
-pub(super) mod contents;
+pub(crate) mod contents;
 mod entry;
-pub(super) mod foreign;
-pub(super) mod found;
+pub(crate) mod foreign;
+pub(crate) mod found;
 mod index;
 pub(super) mod repair;
-mod scan;
+pub(crate) mod scan;
 mod searcher;
 
 use std::os::unix::fs::MetadataExt;
@@ -42,7 +42,7 @@ pub(crate) use scan::Scan;
 pub(super) use searcher::Searcher;
 
 /// The slots at some locations, as one destination sees them.
-pub(crate) struct Inventory {
+pub struct Inventory {
     searcher: Searcher,
     /// The first is where the destination creates its own slots.
     locations: Vec<Location>,

@@ -19,7 +19,7 @@ use crate::sys::process;
 /// The directories that were listed on one occasion, such as the start of a client, and the slots
 /// in them. Whoever creates, removes or recovers an orphan must continue with a new scan.
 #[derive(Default)]
-pub(crate) struct Scan {
+pub struct Scan {
     listings: RefCell<Vec<Rc<Listing>>>,
     entries: RefCell<Vec<(Location, Vec<Rc<Entry>>)>>,
     indexes: RefCell<Vec<(PathBuf, Rc<Index>)>>,
@@ -31,8 +31,7 @@ pub(crate) struct Scan {
 
 impl Scan {
     /// Returns a new scan that skips the same slots, and whose owners see this directory as `/`.
-    #[cfg(feature = "cli")]
-    pub(crate) fn again_below(&self, seen_as_root: &Path) -> Self {
+    pub fn again_below(&self, seen_as_root: &Path) -> Self {
         let seen_as_root = Some(seen_as_root.to_owned());
         Self { seen_as_root, skipped: self.skipped.clone(), ..Self::default() }
     }

@@ -92,15 +92,13 @@ impl HostSource for ZooKeeperSource {
 }
 
 /// Creates a persistent node and its ancestors, unless it exists.
-#[cfg(feature = "cli")]
-pub(crate) fn create_node(members: &[(String, u16)], path: &str) -> Result<(), String> {
+pub fn create_node(members: &[(String, u16)], path: &str) -> Result<(), String> {
     let created = Session::connect(members).and_then(|session| session.create(path));
     created.map_err(|error| error.to_string())
 }
 
 /// Returns when the node was created, in milliseconds since the epoch, if it exists.
-#[cfg(feature = "cli")]
-pub(crate) fn creation_time(members: &[(String, u16)], path: &str) -> Result<Option<i64>, String> {
+pub fn creation_time(members: &[(String, u16)], path: &str) -> Result<Option<i64>, String> {
     let time = Session::connect(members).and_then(|session| session.creation_time(path));
     time.map_err(|error| error.to_string())
 }

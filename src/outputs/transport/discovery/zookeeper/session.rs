@@ -115,14 +115,12 @@ impl Session {
         Ok(data)
     }
 
-    #[cfg(feature = "cli")]
     pub(super) fn creation_time(&self, path: &str) -> Result<Option<i64>, SessionError> {
         let status = wait(&self.worker.runtime, self.client.check_stat(path))?;
         Ok(status.map(|status| status.ctime))
     }
 
     /// Creates a persistent node and its ancestors, unless it exists.
-    #[cfg(feature = "cli")]
     pub(super) fn create(&self, path: &str) -> Result<(), SessionError> {
         use zookeeper_client::{Acls, CreateMode};
 

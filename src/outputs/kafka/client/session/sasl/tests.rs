@@ -1,7 +1,5 @@
 //! Tests a session's SASL authentication against our own receiver, and against hostile responses.
 
-#![cfg(feature = "receiver")]
-
 use zeroize::Zeroizing;
 
 use super::*;
