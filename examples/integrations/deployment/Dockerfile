@@ -4,7 +4,7 @@
 # Another image with glibc 2.36 or newer can copy /usr/local/bin/logdrive from it, for `logdrive run`.
 FROM rust:1.100-slim-bookworm AS build
 COPY . /source
-RUN cargo install --locked --path /source --profile dist --features cli,zookeeper --root /usr/local
+RUN cargo install --locked --path /source/src/cli --profile dist --features zookeeper --root /usr/local
 
 FROM debian:bookworm-slim
 # CA certificates for TLS destinations.

@@ -12,7 +12,7 @@ dir=$(mktemp -d)
 started=()
 trap 'kill "${started[@]}" 2> /dev/null || true; wait || true; rm -rf "$dir"' EXIT
 if [ -z "${LOGDRIVE:-}" ]; then
-    cargo build --release --features cli --bin logdrive --example orders
+    cargo build --release -p logdrive-cli -p logdrive --bin logdrive --example orders
     LOGDRIVE=${CARGO_TARGET_DIR:-target}/release/logdrive
     ORDERS=${CARGO_TARGET_DIR:-target}/release/examples/orders
 fi

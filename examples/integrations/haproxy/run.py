@@ -10,7 +10,7 @@ After a third of the time one receiver is restarted, after two thirds a sixth on
 much each receiver stored in each of the three parts and draws it (balance-off.svg, balance-on.svg,
 balance-full-disk.svg). The producers' status page is served meanwhile.
 At the end `logdrive verify` says whether anything is missing. Needs HAProxy and a logdrive binary
-(cargo build --release --features cli).
+(cargo build --release -p logdrive-cli).
 """
 
 import argparse

@@ -14,7 +14,7 @@ peers=${PEERS_DIR:-target/peers}
 for peer in python kafka-4; do tests/peers/setup.sh "$peer"; done
 logdrive=${LOGDRIVE:-}
 if [ -z "$logdrive" ]; then
-    cargo build --release --features cli --bin logdrive
+    cargo build --release -p logdrive-cli
     logdrive=${CARGO_TARGET_DIR:-target}/release/logdrive
 fi
 dir=$(mktemp -d)
