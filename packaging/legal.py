@@ -104,7 +104,8 @@ def main() -> None:
     crates = linked_crates(target, manifest, selection)
     document = narrowed(json.loads(Path(sbom).read_text(encoding="utf-8")), crates)
     add_runtimes(document, target)
-    name = document["metadata"]["component"]["name"]
+    # The command's files have the name of its binary.
+    name = document["metadata"]["component"]["name"].removesuffix("-cli")
     Path(output, f"{name}.cdx.json").write_text(json.dumps(document, indent=2), encoding="utf-8")
     Path(output, f"NOTICES-{name}.txt").write_text(notices(manifest, crates), encoding="utf-8")
 

@@ -1,6 +1,7 @@
 # Builds the release's packages in $packages, using $work for staging. Sourced after toolchain.sh.
 
-command_features=cli,zookeeper
+command_features=zookeeper
+command_manifest=src/cli/Cargo.toml
 python_manifest=bindings/python/Cargo.toml
 
 # Usage: package_platform TARGET
@@ -11,13 +12,15 @@ package_platform() {
     # Apart from the command, so that its features stay out of the libraries.
     cargo build --locked --profile dist -p logdrive-c -p logdrive-java
     [[ $1 != *-musl ]] || static=(-C target-feature=+crt-static -C link-self-contained=no -C link-arg=-pie)
-    cargo rustc --locked --profile dist --features "$command_features" --bin logdrive -- "${static[@]}"
+    cargo rustc --locked --profile dist -p logdrive-cli --features "$command_features" --bin logdrive \
+        -- "${static[@]}"
     # Only Zig's runtime has debug information, in a DWARF version that makes Valgrind 3.19 abort.
     "$llvm/llvm-objcopy" --strip-debug "$built/logdrive"
     "$llvm/llvm-objcopy" --strip-debug "$built/liblogdrive.so"
     package_archive "$1"
     [[ $1 == *-musl ]] || package_deb "$1"
     package_wheel "$1"
+    package_command_wheel "$1"
     stage_jni "$1"
 }
 
@@ -72,7 +75,7 @@ package_archive() {
     env "${binutils[@]}" LIBRARY_DIR="$built" bindings/c/install.sh "$root"
     install -D -m 755 -t "$root/share/logdrive" packaging/uninstall.sh
     add_manuals "$root/share" "$tools/runtimes/$1/bin/$run" "$root/bin/logdrive"
-    add_legal "$root/share/doc/logdrive" "$1" Cargo.toml --features "$command_features"
+    add_legal "$root/share/doc/logdrive" "$1" "$command_manifest" --features "$command_features"
     add_legal "$root/share/doc/logdrive" "$1" bindings/c/Cargo.toml
     files_in "$name" ! -path '*/.debug/*' | "${tar[@]}" --file "$packages/$name.tar.gz" --files-from -
     files_in "$name" -path '*/.debug/*' | "${tar[@]}" --file "$packages/$name-debug.tar.gz" --files-from -
@@ -90,9 +93,9 @@ package_deb() {
     local root=$work/logdrive-$version-$1 staged=$work/deb/$1/dist tree=$work/deb/$1/tree
     mkdir -p "$staged"
     cp -r "$root/bin/logdrive" "$root/share" "$staged/"
-    add_legal "$staged/legal" "$1" Cargo.toml --features "$command_features"
+    add_legal "$staged/legal" "$1" "$command_manifest" --features "$command_features"
     CARGO_TARGET_DIR=$work/deb cargo deb --locked --no-build --no-strip --profile dist --target "$1" \
-        --fast --compress-type gz --compress-system --output "$tree.deb"
+        --manifest-path "$command_manifest" --fast --compress-type gz --compress-system --output "$tree.deb"
     # cargo-deb writes no md5sums, and wraps the crate's description, which is too long for a synopsis.
     dpkg-deb --raw-extract "$tree.deb" "$tree"
     sed -zi 's/\(\nDescription:\).*\(\n logdrive receives\)/\1 crash-safe log receiver and shipper\2/' \
@@ -102,20 +105,82 @@ package_deb() {
     dpkg-deb --root-owner-group -Zgzip --build "$tree" "$packages"
 }
 
+# Usage: wheel_policy TARGET
+wheel_policy() {
+    if [[ $1 == *-musl ]]; then echo musllinux_1_2; else echo "manylinux_${glibc_floor/./_}"; fi
+}
+
+# Usage: add_wheel_legal DIST_INFO TARGET MANIFEST [CARGO_ARGUMENT...]
+add_wheel_legal() {
+    add_legal "$1/licenses" "${@:2}"
+    # PEP 770's place for the SBOM. Ours replaces maturin's, which also lists build tools.
+    mkdir -p "$1/sboms"
+    rm -f "$1"/sboms/*
+    mv "$1"/licenses/*.cdx.json "$1/sboms/"
+}
+
 package_wheel() {
-    local policy=manylinux_${glibc_floor/./_} staged=$work/wheel/$1 unpacked
-    [[ $1 != *-musl ]] || policy=musllinux_1_2
+    local staged=$work/wheel/$1 policy unpacked
+    policy=$(wheel_policy "$1")
     maturin build --locked --profile dist --target "$1" --compatibility "$policy" --auditwheel check \
         --manifest-path "$python_manifest" --out "$staged"
     wheel unpack --dest "$staged" "$staged"/*.whl
     unpacked=$staged/logdrive-$version
-    add_legal "$unpacked/logdrive-$version.dist-info/licenses" "$1" "$python_manifest"
+    add_wheel_legal "$unpacked/logdrive-$version.dist-info" "$1" "$python_manifest"
     packaging/install-manual.sh "$unpacked/logdrive"
-    # PEP 770's place for it. This one replaces maturin's, which also lists build tools.
-    mkdir -p "$unpacked/logdrive-$version.dist-info/sboms"
-    rm -f "$unpacked"/*.dist-info/sboms/*
-    mv "$unpacked"/*.dist-info/licenses/*.cdx.json "$unpacked"/*.dist-info/sboms/
     wheel pack --dest-dir "$packages" "$unpacked"
+}
+
+# The command of package_archive as a wheel. maturin would compile it again.
+package_command_wheel() {
+    local name=logdrive_cli-$version
+    local unpacked=$work/command-wheel/$1/$name
+    local data=$unpacked/$name.data info=$unpacked/$name.dist-info
+    install -D -m 755 -t "$data/scripts" "$work/logdrive-$version-$1/bin/logdrive"
+    # pip installs this below the environment's prefix. The folder `logdrive` is the other wheel's.
+    packaging/install-manual.sh "$data/data/share/doc/logdrive"
+    add_wheel_legal "$info" "$1" "$command_manifest" --features "$command_features"
+    command_wheel_metadata "$info/licenses" >"$info/METADATA"
+    command_wheel_tags "$1" >"$info/WHEEL"
+    wheel pack --dest-dir "$packages" "$unpacked"
+}
+
+# Usage: command_wheel_metadata LICENCE_DIRECTORY
+# There is no Requires-Python and no dependency, because the wheel has no Python code.
+command_wheel_metadata() {
+    local summary licence
+    summary=$(sed -n 's/^description = "\(.*\)"/\1/p' "$command_manifest")
+    licence=$(sed -n 's/^license = "\(.*\)"/\1/p' Cargo.toml)
+    cat <<METADATA
+Metadata-Version: 2.4
+Name: logdrive-cli
+Version: $version
+Summary: $summary
+Classifier: Environment :: Console
+Classifier: Operating System :: POSIX :: Linux
+Classifier: Programming Language :: Rust
+Classifier: Topic :: System :: Logging
+Description-Content-Type: text/markdown; charset=UTF-8
+License-Expression: $licence
+METADATA
+    find "$1" -type f -printf 'License-File: %P\n' | sort
+    echo
+    cat src/cli/README.md
+}
+
+# Usage: command_wheel_tags TARGET
+# Prints the file WHEEL, from whose tags `wheel pack` takes the wheel's name.
+command_wheel_tags() {
+    local processor=${1%%-*} policy
+    policy=$(wheel_policy "$1")
+    cat <<WHEEL
+Wheel-Version: 1.0
+Generator: logdrive $version
+Root-Is-Purelib: false
+Tag: py3-none-${policy}_$processor
+WHEEL
+    # The policy's older name, which maturin also gives to the other wheel.
+    [ "$policy" != manylinux_2_17 ] || echo "Tag: py3-none-manylinux2014_$processor"
 }
 
 stage_jni() {
@@ -156,6 +221,7 @@ package_image() {
 
 package_sources() {
     maturin sdist --manifest-path "$python_manifest" --out "$packages"
-    cargo package --locked --no-verify --target-dir "$work/crates" -p logdrive-macros -p logdrive
-    cp "$work"/crates/package/logdrive-{macros-,}"$version.crate" "$packages/"
+    cargo package --locked --no-verify --target-dir "$work/crates" -p logdrive-macros -p logdrive \
+        -p logdrive-cli
+    cp "$work"/crates/package/logdrive-{macros-,,cli-}"$version.crate" "$packages/"
 }

@@ -22,6 +22,7 @@ FILE_OR_IMAGE = r"\blogdrive[-_:]@"
 # For each pattern of paths, the expressions in which `@` stands for our version.
 PLACES = {
     "Cargo.toml": [r'^version = "@"', r'^logdrive-macros = .*version = "=@"'],
+    "src/cli/Cargo.toml": [r'^logdrive = .*version = "=@"'],
     "bindings/python/Cargo.toml": [r'^version = "@"'],
     # Our packages have no source. Those outside the workspace have version 0.0.0.
     "*Cargo.lock": [r'^version = "(?!0\.0\.0)@"\n(?!source)'],

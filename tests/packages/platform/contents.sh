@@ -74,6 +74,12 @@ unzip -q "$packages"/logdrive-*-"$wheel"*_"$processor".whl -d wheel
 check_library wheel/logdrive/_native.abi3.so
 check_legal wheel/logdrive-*.dist-info
 
+unzip -q "$packages"/logdrive_cli-*-py3-none-"$wheel"*_"$processor".whl -d command-wheel
+cmp command-wheel/*.data/scripts/logdrive logdrive/bin/logdrive
+cmp command-wheel/*.dist-info/sboms/logdrive.cdx.json logdrive/share/doc/logdrive/logdrive.cdx.json
+diff -r command-wheel/*.data/data/share/doc/logdrive/docs logdrive/share/doc/logdrive/docs
+check_legal command-wheel/*.dist-info
+
 unzip -q "$packages"/logdrive-*[0-9].jar -d jar
 check_library "jar/META-INF/native/$jni/liblogdrive_jni.so"
 check_legal jar/META-INF
