@@ -30,3 +30,8 @@ RUST
 LOGS=receivers://$address/service cargo run --quiet
 cd ..
 arrived 'INFO started on port 80' 'WARN slow request path=/cart ms=731 target=service'
+
+# The command's crate has all that it needs, although its tests are left out.
+cargo check --quiet --manifest-path logdrive-cli-*/Cargo.toml \
+    --config "patch.crates-io.logdrive.path='$(echo "$work"/logdrive-[0-9]*)'" \
+    --config "patch.crates-io.logdrive-macros.path='$(echo "$work"/logdrive-macros-*)'"
