@@ -71,7 +71,7 @@ for symbols in logdrive/{bin,lib}/.debug/*; do
 done
 
 unzip -q "$packages"/logdrive-*-"$wheel"*_"$processor".whl -d wheel
-check_library wheel/logdrive/_native.abi3.so
+check_library wheel/logdrive/_native.abi3*.so
 check_legal wheel/logdrive-*.dist-info
 
 unzip -q "$packages"/logdrive_cli-*-py3-none-"$wheel"*_"$processor".whl -d command-wheel
