@@ -416,6 +416,6 @@ pub mod util {
         pub use crate::primitives::shell::{flag, quoted};
     }
     pub mod sort {
-        pub use crate::primitives::sort::groups;
+        pub use crate::primitives::sort::{by, by_key, groups};
     }
 }

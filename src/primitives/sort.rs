@@ -10,7 +10,8 @@ pub(crate) fn ascending<T: Ord>(items: &mut [T]) {
     by(items, T::cmp);
 }
 
-pub(crate) fn by_key<T, K: Ord>(items: &mut [T], key: impl Fn(&T) -> K) {
+/// Sorts by `key`, which is computed for each comparison.
+pub fn by_key<T, K: Ord>(items: &mut [T], key: impl Fn(&T) -> K) {
     by(items, |left, right| key(left).cmp(&key(right)));
 }
 
@@ -22,7 +23,8 @@ pub(crate) fn by_cached_key<T, K: Ord>(items: &mut [T], key: impl FnMut(&T) -> K
     }
 }
 
-pub(crate) fn by<T>(items: &mut [T], compare: impl Fn(&T, &T) -> Ordering) {
+/// Sorts in the order that `compare` gives.
+pub fn by<T>(items: &mut [T], compare: impl Fn(&T, &T) -> Ordering) {
     for (left, right) in swaps(items.len(), &|left, right| compare(&items[left], &items[right])) {
         items.swap(left, right);
     }

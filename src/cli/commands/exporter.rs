@@ -13,6 +13,7 @@ use logdrive::internals::cli::record::line;
 use logdrive::internals::cli::slots;
 use logdrive::internals::cli::sys::Mutex;
 use logdrive::internals::cli::sys::file::create_private_directory;
+use logdrive::internals::cli::util::sort;
 
 use crate::shared::figures::Figures;
 use crate::shared::metrics::Kind::Gauge;
@@ -135,7 +136,7 @@ fn add_sites(page: &mut Page, by_name: &BTreeMap<&str, Vec<&Process>>) {
 
         let mut sites = sites::merge(by_logger.iter());
         // The order by rate would change the set of series at every scrape.
-        sites.sort_by_key(|site| std::cmp::Reverse(site.bytes));
+        sort::by_key(&mut sites, |site| std::cmp::Reverse(site.bytes));
         for site in sites.into_iter().take(SITES_MAX) {
             // The metrics may be printed on a terminal.
             let place = line::plain(site.place().as_bytes());

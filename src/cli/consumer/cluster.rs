@@ -16,6 +16,7 @@ use logdrive::internals::cli::connection::{
 };
 use logdrive::internals::cli::kafka::ApiKey;
 use logdrive::internals::cli::time::Clock;
+use logdrive::internals::cli::util::sort;
 
 use crate::connection::{self, Probe};
 use crate::consumer::broker::{Broker, Request, Response};
@@ -166,7 +167,7 @@ impl Cluster {
             }
         }
         // The sort is stable, so the others stay in priority order.
-        endpoints.sort_by_key(|it| !self.connections.contains_key(it));
+        sort::by_key(&mut endpoints, |it| !self.connections.contains_key(it));
 
         let mut causes = Vec::new();
         for endpoint in endpoints {

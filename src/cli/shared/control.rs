@@ -10,6 +10,7 @@ use logdrive::internals::cli::slots::control;
 use logdrive::internals::cli::slots::control::{CONTROL_FILE, Request};
 use logdrive::internals::cli::sys::{file, owner};
 use logdrive::internals::cli::time::uptime;
+use logdrive::internals::cli::util::sort;
 
 use crate::shared::level_filters::FoundFilter;
 use crate::shared::processes::{Process, Processes, State};
@@ -101,7 +102,7 @@ impl Application {
     pub(crate) fn running(&mut self) -> Vec<Process> {
         let mut all = self.processes.refresh();
         all.retain(|it| it.name == self.name && it.state == State::Running);
-        all.sort_by_key(|process| process.pid);
+        sort::by_key(&mut all, |process| process.pid);
         all
     }
 
@@ -222,7 +223,7 @@ impl Application {
             };
             responses.push(Response::new(process.pid, answer, process.control));
         }
-        responses.sort_by_key(|response| response.pid);
+        sort::by_key(&mut responses, |response| response.pid);
         responses
     }
 

@@ -18,7 +18,7 @@ use logdrive::internals::cli::slots::{
     Base, Erased, FoundSlot, Owners, Scan, erased_in, fallback, marked_roots, pointers,
 };
 use logdrive::internals::cli::sys::file::effective_user;
-use logdrive::internals::cli::util::shell;
+use logdrive::internals::cli::util::{shell, sort};
 
 /// The path of the shared-memory tmpfs, relative to the root directory of the host or a container.
 const SHARED_MEMORY: &str = "dev/shm";
@@ -218,7 +218,7 @@ impl Finder {
         slots.extend(self.named.iter().flat_map(|dir| fallback::find_in_default_root(dir)));
         slots.extend(self.erased.iter().map(|erased| erased.slot.clone()));
 
-        slots.sort_by(|a, b| (&a.name, a.instance).cmp(&(&b.name, b.instance)));
+        sort::by(&mut slots, |a, b| (&a.name, a.instance).cmp(&(&b.name, b.instance)));
         slots.dedup_by_key(|slot| slot.instance);
         slots
     }

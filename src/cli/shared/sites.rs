@@ -4,6 +4,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use logdrive::internals::cli::record::line;
+use logdrive::internals::cli::util::sort;
 use serde::{Deserialize, Serialize};
 
 use crate::shared::units;
@@ -63,8 +64,8 @@ pub(crate) fn merge<'a>(sites: impl Iterator<Item = &'a Site>) -> Vec<Site> {
     }
 
     let mut sites = Vec::from_iter(merged.into_values());
-    sites.sort_by_key(|site| Reverse(site.bytes));
-    sites.sort_by(|one, other| other.calls_per_second().total_cmp(&one.calls_per_second()));
+    sort::by_key(&mut sites, |site| Reverse(site.bytes));
+    sort::by(&mut sites, |one, other| other.calls_per_second().total_cmp(&one.calls_per_second()));
     sites
 }
 

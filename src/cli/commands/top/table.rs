@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use logdrive::internals::cli::record::line;
 use logdrive::internals::cli::stats::{Problem, ProblemKind};
 use logdrive::internals::cli::time::{Clock, UtcMillis};
+use logdrive::internals::cli::util::sort;
 
 use crate::commands::top::quota;
 use crate::commands::top::row::Row;
@@ -68,7 +69,7 @@ pub(crate) fn select<'a>(rows: &'a [Row], filter: &str, order: Order) -> Vec<&'a
     if let Some(column) = order.0.checked_sub(1) {
         let now_ms = now_ms();
         let key = |row: &Row| (COLUMNS[column].cell)(row, now_ms).key;
-        rows.sort_by(|one, other| key(other).total_cmp(&key(one)));
+        sort::by(&mut rows, |one, other| key(other).total_cmp(&key(one)));
     }
     rows
 }

@@ -1,6 +1,7 @@
 //! The result as the table of the status page.
 
 use logdrive::internals::cli::time::UtcMillis;
+use logdrive::internals::cli::util::sort;
 
 use crate::commands::verify::faults::Fault;
 use crate::commands::verify::table::UNKNOWN;
@@ -26,7 +27,7 @@ pub(super) fn table(findings: &Findings, line: &str) -> Table {
         let faults = faults.remove(name.as_str()).unwrap_or_default();
         rows.push(row(name, counts, faults, findings));
     }
-    rows.sort_by_key(|row| CLASSES.iter().position(|class| *class == row.class));
+    sort::by_key(&mut rows, |row| CLASSES.iter().position(|class| *class == row.class));
 
     let [since, until] = [findings.period.since_ms, findings.period.until_ms].map(UtcMillis);
     let caption = match findings.verdict() {

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fmt::{self, Write as _};
 
 use logdrive::internals::cli::time::UtcMillis;
-use logdrive::internals::cli::util::counted;
+use logdrive::internals::cli::util::{counted, sort};
 
 use crate::commands::verify::{faults, limits};
 use crate::inspect::account::{Account, Damage, InstanceAccount};
@@ -109,7 +109,7 @@ fn write_ended_services(out: &mut String, findings: &Findings) -> fmt::Result {
 /// Returns the instances of each row, ordered by name, host and time.
 fn groups(findings: &Findings) -> Vec<Group<'_>> {
     let mut instances = Vec::from_iter(findings.instances());
-    instances.sort_by_key(|(_, it)| (&it.name, &it.host, it.last_ms));
+    sort::by_key(&mut instances, |(_, it)| (&it.name, &it.host, it.last_ms));
     let is_long = instances.len() > LISTED_MAX;
 
     let mut groups = Vec::new();

@@ -6,6 +6,7 @@ use std::collections::BinaryHeap;
 use logdrive::internals::cli::segments::snapshot::ListedFile;
 use logdrive::internals::cli::segments::source::SourceError;
 use logdrive::internals::cli::time::unix_ms;
+use logdrive::internals::cli::util::sort;
 
 /// Returns a time after which batches with at least `count` records end, not counting those that
 /// end after `until_ms`. Returns `None` if that takes all of them. Memory is bounded by `count`.
@@ -18,7 +19,7 @@ pub(crate) fn start_ms(
     until_ms: i64,
 ) -> Result<Option<i64>, SourceError> {
     let mut newest_first = Vec::from_iter(files);
-    newest_first.sort_by_key(|file| Reverse(file.modified));
+    sort::by_key(&mut newest_first, |file| Reverse(file.modified));
 
     let mut newest = Newest { wanted: count, ..Newest::default() };
     for file in newest_first {

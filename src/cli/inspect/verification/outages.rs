@@ -8,6 +8,7 @@ use std::ops::Range;
 
 use logdrive::InstanceId;
 use logdrive::internals::cli::accounting::{End, EndKind};
+use logdrive::internals::cli::util::sort;
 
 use crate::inspect::verification::{
     CLOCK_LEAD_MS_MAX, SILENCE_MS_MAX, Scope, TOLERANCE_MS, earliest, ends,
@@ -152,7 +153,7 @@ impl Arrivals {
     /// Returns the long times without an arrival that `downtimes` do not explain, in order.
     fn gaps(&self, downtimes: &[Range<i64>], kept_ms: i64, now_ms: i64) -> Vec<Range<i64>> {
         let mut explained = Vec::from_iter(self.intervals.values().chain(downtimes));
-        explained.sort_by_key(|times| times.start);
+        sort::by_key(&mut explained, |times| times.start);
 
         let mut gaps = Vec::new();
         let mut start_ms = kept_ms.max(self.forgotten_ms);

@@ -14,6 +14,7 @@ use logdrive::InstanceId;
 use logdrive::internals::cli::batch::RecordView;
 use logdrive::internals::cli::record::line;
 use logdrive::internals::cli::relay::{DEAD_LETTERS_DIR, REJECTED_HEADER};
+use logdrive::internals::cli::util::sort;
 use serde::Serialize;
 
 use crate::inspect::catalogue::Catalogue;
@@ -43,7 +44,7 @@ fn find(dir: &Path) -> Result<Vec<Letters>, Box<dyn Error>> {
             found.push(Letters { name, instance, dir });
         }
     }
-    found.sort_by(|a, b| (&a.name, a.instance.0).cmp(&(&b.name, b.instance.0)));
+    sort::by(&mut found, |a, b| (&a.name, a.instance.0).cmp(&(&b.name, b.instance.0)));
     Ok(found)
 }
 

@@ -19,6 +19,7 @@ use logdrive::internals::cli::http::Decoder;
 use logdrive::internals::cli::record::{Fields, FieldsBuf, Value};
 use logdrive::internals::cli::segments::survey::WalkedRecord;
 use logdrive::internals::cli::time::zone;
+use logdrive::internals::cli::util::sort;
 use memchr::memmem::Finder;
 use regex::bytes::Regex;
 
@@ -99,7 +100,7 @@ impl Filter {
         let texts = texts.map(String::as_str).chain(attributes.iter().map(Attribute::known_text));
         let mut needles: Vec<_> = texts.filter_map(Needle::of).collect();
         // A longer needle is probably rarer.
-        needles.sort_by_key(|needle| std::cmp::Reverse(needle.bytes()));
+        sort::by_key(&mut needles, |needle| std::cmp::Reverse(needle.bytes()));
 
         let conditions = Conditions {
             level: self.level,

@@ -8,6 +8,7 @@ use std::cmp::Reverse;
 
 use logdrive::internals::cli::record::json::Schema;
 use logdrive::internals::cli::record::{alias, json, line};
+use logdrive::internals::cli::util::sort;
 use regex_syntax::hir::{Class, ClassUnicode, ClassUnicodeRange, Hir, HirKind};
 
 use crate::shared::filter::needle;
@@ -28,7 +29,7 @@ type Choice = Vec<Word>;
 /// Returns needles that are all in a record that matches `expression`, the rarest probably first.
 pub(super) fn needles(expression: &Hir) -> Vec<Needle> {
     let mut choices = choices(expression, &escapes());
-    choices.sort_by_key(|choice| Reverse(shortest(choice)));
+    sort::by_key(&mut choices, |choice| Reverse(shortest(choice)));
     choices.iter().take(NEEDLES_MAX).filter_map(|choice| Needle::any_of(choice)).collect()
 }
 

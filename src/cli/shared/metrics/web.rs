@@ -6,6 +6,7 @@ use jiff::Timestamp;
 use logdrive::internals::cli::accounting::Moment;
 use logdrive::internals::cli::stats::{Condition, ProblemKind};
 use logdrive::internals::cli::sys::host_name;
+use logdrive::internals::cli::util::sort;
 
 use crate::shared::metrics::exposition::StoredSample;
 use crate::shared::metrics::history::History;
@@ -261,9 +262,9 @@ fn lines(chart: &Chart, history: &History, page: &Page) -> Vec<Line> {
     }
 
     lines.retain(|line| chart.shown != Shown::Events || line.sum > 0.0);
-    lines.sort_by(|one, other| other.sum.max(-1.0).total_cmp(&one.sum.max(-1.0)));
+    sort::by(&mut lines, |one, other| other.sum.max(-1.0).total_cmp(&one.sum.max(-1.0)));
     lines.truncate(LINES_MAX);
-    lines.sort_by(|one, other| one.name.cmp(&other.name));
+    sort::by(&mut lines, |one, other| one.name.cmp(&other.name));
     lines
 }
 
