@@ -106,7 +106,7 @@ build_workspace() {
 }
 
 is_current() {
-    [ -f "$1" ] && [ -z "$(find src bindings/{shared,python,java} -name target -prune -o \
+    [ -f "$1" ] && [ -z "$(find src bindings/{shared,python,java} \( -name target -o -path src/cli \) -prune -o \
         -type f -regex '.*\.\(rs\|py\|java\)' -newer "$1" -print -quit)" ]
 }
 

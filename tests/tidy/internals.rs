@@ -114,11 +114,15 @@ fn paths_after(text: &str, prefix: &str) -> Vec<String> {
     let code = strip(text, Comments::Drop);
     let mut paths = Vec::from_iter(continuations(&code, prefix).into_iter().map(str::to_owned));
 
+    // A function can have the name of its module, which then is only in the import.
+    let lines = code.lines().filter(|line| !line.trim_start().starts_with("use "));
+    let outside_imports = Vec::from_iter(lines).join("\n");
+
     let trees = code.split("use ").skip(1).filter_map(|rest| Some(rest.split_once(';')?.0));
     for leaf in trees.filter(|tree| tree.contains(prefix)).flat_map(leaves) {
         let Some((_, imported)) = leaf.split_once(prefix) else { continue };
         let path = imported.split(' ').next().unwrap();
-        let members = continuations(&code, &format!("{}::", name_of(&leaf)));
+        let members = continuations(&outside_imports, &format!("{}::", name_of(&leaf)));
 
         paths.push(path.to_owned());
         paths.extend(members.iter().map(|member| format!("{path}::{member}")));
