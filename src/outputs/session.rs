@@ -268,7 +268,7 @@ pub trait Session: Send {
 
     /// Tells the session that a request body has been encoded by the job that `poll_job` returned.
     ///
-    /// `_batches` is [`Encoded::batches`](crate::outputs::transmit::Encoded::batches).
+    /// `_batches` is `Encoded::batches`.
     fn handle_encoded(&mut self, _batches: &[Option<Included>]) {}
 
     /// Returns the oldest pending event.
@@ -277,7 +277,7 @@ pub trait Session: Send {
     /// Returns when to call [`Session::handle_timeout`], if at all.
     fn poll_timeout(&self) -> Option<Moment>;
 
-    /// Takes back a written [`Transmit::head`] and wipes it, since it may hold a secret.
+    /// Takes back a written `Transmit::head` and wipes it, since it may hold a secret.
     fn recycle(&mut self, mut head: Vec<u8>) {
         head.zeroize();
     }
@@ -385,16 +385,16 @@ pub enum Event {
     Flattened(u32),
     /// An attempt to send a batch has an outcome.
     Answered {
-        /// The ID that the sender gave this attempt when it queued the batch ([`Outgoing::token`]).
+        /// The ID that the sender gave this attempt when it queued the batch (`Outgoing::token`).
         token: u64,
         answer: Answer,
         /// The throttle time in the server's response, or zero. The session pauses its own output
         /// if the protocol requires that, so the sender need not.
         throttle: Duration,
     },
-    /// The response to [`ClusterSession::tell_ends`].
+    /// The response to `ClusterSession::tell_ends`.
     EndsAnswered { token: u64, is_stored: bool },
-    /// The response to [`ClusterSession::produce_ends`] or [`Session::post_ends`].
+    /// The response to `ClusterSession::produce_ends` or [`Session::post_ends`].
     EndsProduced { token: u64, answer: Answer },
     /// The response to a metadata request.
     Metadata(Cluster),

@@ -49,7 +49,7 @@ pub struct SenderSnapshot {
     pub stats: SenderStats,
     /// The outcomes of records.
     pub counts: SenderCounts,
-    /// All blocked queues, in any order. Only the [`BLOCKED_QUEUES_MAX`] that have been blocked
+    /// All blocked queues, in any order. Only the `BLOCKED_QUEUES_MAX` that have been blocked
     /// longest are reported.
     pub blocked: Vec<BlockedQueue>,
     /// The state of the servers, and the lag.

@@ -45,7 +45,7 @@ impl Condition {
     }
 }
 
-/// What kind of event a [`ServerFailure`] describes.
+/// What kind of event a `ServerFailure` describes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FailureCause {
     /// The server could not be reached, or the connection has failed.
