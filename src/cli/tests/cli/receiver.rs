@@ -10,6 +10,10 @@ use std::time::Duration;
 
 use logdrive::receiver::{Options, Receiver, ReceiverError, Refusal, StoreError, Sync};
 
+use crate::support::scripted::{
+    CORRUPT_MESSAGE, INVALID_RECORD, INVALID_TOPIC, KAFKA_STORAGE_ERROR, MESSAGE_TOO_LARGE,
+    UNSUPPORTED_FOR_MESSAGE_FORMAT,
+};
 use crate::support::{BatchSpec, Client, DEADLINE, ReceiverProcess, cat, logdrive};
 
 fn options(dir: &Path) -> Options {
@@ -70,12 +74,12 @@ fn invalid_batches_get_kafka_error_codes_and_are_not_stored() {
         batch
     };
     for (topic, batch, code) in [
-        ("t", changed(16, 1), 43),
-        ("t", changed(70, 0xee), 2),
-        ("t", changed(60, 9), 87),
-        ("t", vec![2; 1_048_589], 10),
-        ("../t", good.clone(), 17),
-        ("..", good.clone(), 17),
+        ("t", changed(16, 1), UNSUPPORTED_FOR_MESSAGE_FORMAT),
+        ("t", changed(70, 0xee), CORRUPT_MESSAGE),
+        ("t", changed(60, 9), INVALID_RECORD),
+        ("t", vec![2; 1_048_589], MESSAGE_TOO_LARGE),
+        ("../t", good.clone(), INVALID_TOPIC),
+        ("..", good.clone(), INVALID_TOPIC),
     ] {
         assert_eq!(client.produce(topic, &batch).unwrap().0, code);
     }
@@ -169,7 +173,7 @@ fn responses_are_ordered_in_every_sync_mode() {
             let offset = i64::from(n);
             assert_eq!(client.receive().unwrap(), (3 * n, 0, offset));
             assert_eq!(client.receive().unwrap(), (3 * n + 1, 0, offset), "a repeat");
-            assert_eq!(client.receive().unwrap(), (3 * n + 2, 17, -1));
+            assert_eq!(client.receive().unwrap(), (3 * n + 2, INVALID_TOPIC, -1));
         }
         let stats = receiver.shutdown(DEADLINE).unwrap();
         assert_eq!((stats.batches, stats.duplicates), (50, 50));
@@ -262,7 +266,7 @@ fn write_failure_returns_storage_error_and_starts_a_new_segment() {
             for attempt in 0.. {
                 match client.produce("t", &batch).unwrap().0 {
                     0 => break,
-                    56 => refused += 1,
+                    KAFKA_STORAGE_ERROR => refused += 1,
                     code => panic!("error {code}"),
                 }
                 assert!(attempt < 3, "a new file takes what the full one did not");
@@ -291,7 +295,7 @@ fn removed_data_directory_is_reported_with_a_fix() {
     let receiver = Receiver::start(options).unwrap();
     let mut client = Client::connect(receiver.local_addr());
     std::fs::remove_dir_all(dir.path().join("r")).unwrap();
-    assert_eq!(client.produce("t", &BatchSpec::of(0, 1).batch()).unwrap().0, 56);
+    assert_eq!(client.produce("t", &BatchSpec::of(0, 1).batch()).unwrap().0, KAFKA_STORAGE_ERROR);
     let text = reported.recv_timeout(DEADLINE).unwrap();
     assert!(text.starts_with("cannot store topic t: No such file or directory"), "{text}");
     assert!(text.contains("recreate the data directory"), "{text}");

@@ -12,7 +12,8 @@ use logdrive::{Config, Severity};
 
 use crate::support::random::Random;
 use crate::support::scripted::{
-    INVALID_RECORD, MISSING_TOPIC, REQUEST_TIMED_OUT, ScriptedReceiver,
+    INVALID_RECORD, KAFKA_STORAGE_ERROR, MESSAGE_TOO_LARGE, MISSING_TOPIC, REQUEST_TIMED_OUT,
+    ScriptedReceiver,
 };
 use crate::support::test_env::{TestEnv, assert_same_lines, cat_lines, verify};
 use crate::support::{BatchSpec, Client, ReceiverProcess, process, reserved_address, wait};
@@ -249,14 +250,14 @@ fn relays_may_be_chained() {
 #[test]
 fn next_hop_rejection_rejects_the_whole_batch() {
     let mut chain = Chain::new();
-    let last = ScriptedReceiver::start(&[87, 87], 0);
+    let last = ScriptedReceiver::start(&[INVALID_RECORD, INVALID_RECORD], 0);
     chain.last = last.address;
     let relay = chain.start_relay(&[]);
     let mut client = Client::connect(chain.relay);
     // Rejected batches are not cached, because the producer reuses their sequences.
     for attempts in 1..=2 {
         let (code, _) = client.produce("lines", &BatchSpec::of(0, 10).batch()).unwrap();
-        assert_eq!((code, last.seen().len()), (87, attempts), "INVALID_RECORD");
+        assert_eq!((code, last.seen().len()), (INVALID_RECORD, attempts));
     }
     for (first_record, record_count) in [(0, 5), (5, 5)] {
         let part = BatchSpec { producer_id: 2, ..BatchSpec::of(first_record, record_count) };
@@ -272,12 +273,12 @@ fn next_hop_rejection_rejects_the_whole_batch() {
 #[test]
 fn batch_smaller_than_an_oversized_one_is_forwarded_unsplit() {
     let mut chain = Chain::new();
-    let last = ScriptedReceiver::start(&[10], 0);
+    let last = ScriptedReceiver::start(&[MESSAGE_TOO_LARGE], 0);
     chain.last = last.address;
     let _relay = chain.start_relay(&[]);
     let mut client = Client::connect(chain.relay);
     let (code, _) = client.produce("lines", &BatchSpec::of(0, 100).batch()).unwrap();
-    assert_eq!((code, last.seen().len()), (10, 1), "MESSAGE_TOO_LARGE");
+    assert_eq!((code, last.seen().len()), (MESSAGE_TOO_LARGE, 1));
     let smaller = BatchSpec { producer_id: 2, ..BatchSpec::of(0, 80) };
     assert_eq!(client.produce("lines", &smaller.batch()).unwrap().0, 0);
     assert_eq!(last.seen().len(), 2, "forwarded in one request");
@@ -378,7 +379,7 @@ fn batch_corrupted_in_the_relay_spool_is_accepted_again() {
     });
     let _last = chain.start_last();
     let (_, code, _) = client.receive().unwrap();
-    assert_eq!(code, 56, "KAFKA_STORAGE_ERROR");
+    assert_eq!(code, KAFKA_STORAGE_ERROR);
     assert_eq!(client.produce("lines", &spec.batch()).unwrap().0, 0);
     let lines: Vec<Vec<u8>> = (0..10).map(|n| spec.value(n).into_bytes()).collect();
     assert_same_lines(&cat_lines(&[chain.dir()]), &lines);
@@ -401,7 +402,7 @@ fn foreign(spec: BatchSpec) -> Vec<u8> {
 #[test]
 fn unsplittable_batch_is_forwarded_whole_with_stored_acknowledgements() {
     let mut chain = Chain::new();
-    let last = ScriptedReceiver::start(&[10], 0);
+    let last = ScriptedReceiver::start(&[MESSAGE_TOO_LARGE], 0);
     chain.last = last.address;
     let relay = chain.start_relay(&["--forward-ack", "stored"]);
     let mut client = Client::connect(chain.relay);
@@ -447,7 +448,7 @@ fn orphaned_relay_slot_with_losses_is_removed_after_delivery() {
 #[test]
 fn rejected_unsplittable_batch_becomes_a_dead_letter() {
     let mut chain = Chain::new();
-    let last = ScriptedReceiver::start(&[87], 0);
+    let last = ScriptedReceiver::start(&[INVALID_RECORD], 0);
     chain.last = last.address;
     let relay = chain.start_relay(&["--forward-ack", "stored"]);
     let mut client = Client::connect(chain.relay);
@@ -510,7 +511,7 @@ fn a_relay_acknowledges_nothing_while_it_cannot_recreate_its_spool() {
 
     let batch = BatchSpec { producer_id: 2, ..BatchSpec::of(0, 10) }.batch();
     let (code, _) = Client::connect(chain.relay).produce("lines", &batch).unwrap();
-    assert_eq!(code, 56, "KAFKA_STORAGE_ERROR");
+    assert_eq!(code, KAFKA_STORAGE_ERROR);
 }
 
 #[test]
