@@ -11,6 +11,8 @@
 // ├── commands/      the subcommands, their flags and their output
 // ├── shared/        what several subcommands share
 // ├── sidecar/       file, journal and network sources, which feed a client
+// ├── parser/        turns any program's lines into records
+// ├── condition/     the patterns and attribute values that select records
 // ├── consumer/      readers of Kafka topics, remote receivers and Elasticsearch
 // ├── inspect/       search and verification of what receivers have stored
 // ├── connection.rs  a blocking connection to one of a destination's servers
@@ -30,9 +32,11 @@
 mod address;
 #[cfg(not(fuzzing))]
 mod commands;
+mod condition;
 mod connection;
 mod consumer;
 mod inspect;
+mod parser;
 #[cfg(test)]
 #[path = "../../tests/support/scale.rs"]
 mod scale;

@@ -51,6 +51,7 @@ pub mod client {
     pub use crate::client::ext::ClientExt;
     pub use crate::client::level_filters::{Address, FILE_PREFIX, ForeignPage};
     pub use crate::client::logger::adapter_api::{AdapterApi, Call};
+    pub use crate::client::logger::frameworks::{Framework, Reach};
     pub use crate::client::logger::route::Route;
     pub use crate::client::logger::unfinished::UnfinishedRecords;
     pub use crate::pipeline::control::{DUMP, LEVEL, RATE_MAX};

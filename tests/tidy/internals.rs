@@ -9,7 +9,7 @@ use crate::collect;
 use crate::text::{Comments, strip};
 
 /// The size of the command's list. Before you raise it, try to do without the new name.
-const COMMAND_NAMES_MAX: usize = 418;
+const COMMAND_NAMES_MAX: usize = 420;
 
 /// A file that exports private items.
 struct List {

@@ -16,13 +16,13 @@ use logdrive::internals::cli::stats::Losses;
 use logdrive::internals::cli::util::counted;
 use logdrive::{Client, Code, Severity};
 
+use crate::parser::encoding;
 use crate::shared::client_kind::ClientKind;
 use crate::shared::delivery::Delivery;
 use crate::shared::input::{Chunk, Counted, Input};
 use crate::shared::summary::Summary;
 use crate::shared::target::Target;
 use crate::shared::{Outcome, delivery, finder, input, target};
-use crate::sidecar::files::parse::encoding;
 use crate::stdio;
 
 /// How long to wait for input before checking for a stop signal.

@@ -120,10 +120,8 @@ pub(crate) fn for_program_output(config: &Config, name: &str) -> Result<Config, 
     }
     ClientKind::Run.apply_to(&mut config);
 
-    // The program's own client may have these. Here, the signals are the program's, and all of its
-    // lines would count as one call site.
+    // The program's own client may have this. Here, the signals are the program's.
     config.set("flush_on_signal", "false")?;
-    config.set("site.rate_max", "off")?;
 
     config.check()?;
     Ok(config)

@@ -14,10 +14,8 @@
 
 pub(crate) mod admission;
 pub(crate) mod files;
-pub(crate) mod filter;
 pub(crate) mod journal;
 pub(crate) mod kubernetes;
 pub(crate) mod listen;
 pub(crate) mod pause;
 pub(crate) mod settings;
-mod time;

@@ -113,7 +113,7 @@ impl LostRequests {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::sidecar::time::SECOND;
+    use crate::parser::time::SECOND;
 
     #[test]
     fn an_outage_is_stated_while_it_lasts_unless_it_is_brief() {

@@ -3,35 +3,18 @@
 use std::collections::BTreeMap;
 use std::error::Error;
 
+use logdrive::Client;
 use logdrive::internals::cli::accounting::StreamId;
 use logdrive::internals::cli::client::{AdapterApi, ClientExt};
 use logdrive::internals::cli::record::alias::FullNames;
 use logdrive::internals::cli::record::names;
-use logdrive::{Client, Severity};
 
-use crate::sidecar::filter::Filter;
+use crate::parser::filter::Filter;
 
 /// Static attributes for every record of a source, as configured.
 pub(crate) type Attributes = BTreeMap<String, String>;
 /// Static attributes as name and value bytes, ready for encoding.
 pub(crate) type Pairs = Vec<(String, Vec<u8>)>;
-
-/// The severity for each syslog level: emergency, alert, critical, error and so on.
-const SEVERITIES: [Severity; 8] = [
-    Severity::Fatal,
-    Severity::Fatal,
-    Severity::Fatal,
-    Severity::Error,
-    Severity::Warn,
-    Severity::Info,
-    Severity::Info,
-    Severity::Debug,
-];
-
-/// Returns the severity for a syslog priority, whose low three bits are the level.
-pub(crate) fn severity_of_priority(priority: u8) -> Severity {
-    SEVERITIES[usize::from(priority & 7)]
-}
 
 /// Returns the stream for `topic`, or for the URL's topic if it is `None`. Without a `client`, only
 /// validates the name.
@@ -53,14 +36,17 @@ pub(crate) fn stream(
     })
 }
 
-/// Builds a source's filter. Fails if `severity_min` is not a severity name.
+/// Builds a source's filter. Fails if a setting is invalid.
 pub(crate) fn filter(
     severity_min: Option<&str>,
     leave_out: &[String],
+    drop: &[String],
+    drop_where: &[String],
 ) -> Result<Filter, Box<dyn Error>> {
-    let all = Filter::default();
-    let severity_min = severity_min.map_or(Ok(all.severity_min), str::parse)?;
-    Ok(Filter { severity_min, leave_out: leave_out.to_vec() })
+    let mut filter = Filter::dropping(drop, drop_where)?;
+    filter.severity_min = severity_min.map_or(Ok(filter.severity_min), str::parse)?;
+    filter.leave_out = leave_out.to_vec();
+    Ok(filter)
 }
 
 /// Converts static attributes for encoding. Fails if a name has the reserved prefix.

@@ -40,7 +40,7 @@ pub(crate) fn read_available(pipe: &PipeReader) -> Vec<u8> {
 }
 
 /// Raises the capacity of `pipe` if the system allows that.
-pub(crate) fn enlarge(pipe: &PipeReader, bytes: c_int) {
+pub(crate) fn enlarge(pipe: &impl AsRawFd, bytes: c_int) {
     #[cfg(target_os = "linux")]
     // SAFETY: the requests take at most one integer.
     unsafe {

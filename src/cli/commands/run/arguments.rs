@@ -9,8 +9,11 @@ use logdrive::config::ConfigError;
 use logdrive::internals::cli::config::ConfigExt;
 
 use crate::commands::run::script;
+use crate::parser::Format;
+use crate::parser::filter::Kind;
+use crate::parser::options::PipeFlags;
 use crate::shared::{client_kind, target};
-use crate::sidecar::files::config::PipeFlags;
+use logdrive::internals::cli::record::names::EXIT_ATTRIBUTE;
 
 /// The limit of the option `name`.
 const NAME_CHARS_MAX: usize = 64;
@@ -29,7 +32,7 @@ const NAME_CHARS_MAX: usize = 64;
 #[command(after_help = "Examples:
   logdrive run --to 'stderr://?format=json' -- date
   LOGDRIVE_URL='kafka://broker:9092/app?name=shop' logdrive run -- java -jar shop.jar
-  LOGDRIVE_NAME=shop logdrive run --exit-only -- python3 shop.py")]
+  LOGDRIVE_NAME=shop logdrive run --errors-only -- python3 shop.py")]
 pub(crate) struct Arguments {
     /// Destination, as SCHEME://HOST:PORT,.../TOPIC?OPTION=VALUE [default: $LOGDRIVE_URL].
     #[arg(long, value_name = "URL")]
@@ -41,18 +44,32 @@ pub(crate) struct Arguments {
     /// Send only how the program ended, for one that logs through the library. After a failure,
     /// that record has the end of its output, to which redact and redact.detect apply.
     #[arg(long)]
-    pub(super) exit_only: bool,
+    exit_only: bool,
+    /// Send what --exit-only does, and each stack trace that no log line precedes, such as that of
+    /// printStackTrace.
+    #[arg(long, conflicts_with = "exit_only")]
+    errors_only: bool,
     /// The program and its arguments.
     #[arg(value_name = "PROGRAM", required = true, trailing_var_arg = true)]
     pub(super) command: Vec<OsString>,
     #[command(flatten)]
-    pub(super) parsing: PipeFlags,
+    parsing: PipeFlags,
 }
 
 impl Arguments {
     /// Checks `--set` by itself, because only a wrong flag keeps the program from running.
     pub(super) fn check_options(&self) -> Result<(), Box<dyn Error>> {
         target::set_all(&mut Config::new(), &self.set)
+    }
+
+    /// Returns how lines become records, or `None` if they do not.
+    pub(super) fn format(&self) -> Result<Option<Format>, Box<dyn Error>> {
+        let mut format = self.parsing.format()?;
+        format.reserved_name = Some(EXIT_ATTRIBUTE);
+        if self.errors_only {
+            format.filter.kind = Kind::BareTrace;
+        }
+        Ok((!self.exit_only).then_some(format))
     }
 
     /// Builds the client's configuration from the same sources as an application's.

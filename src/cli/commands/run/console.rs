@@ -45,6 +45,12 @@ pub(super) fn is_blocked() -> bool {
     pipe::poll(streams, Some(Duration::ZERO)).contains(&0)
 }
 
+/// Returns whether the standard stream `number` is a regular file or a terminal.
+pub(super) fn is_file_or_terminal(number: RawFd) -> bool {
+    let file = stream::borrow(stream::standard(number));
+    file.is_terminal() || file.metadata().is_ok_and(|it| it.is_file())
+}
+
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Kind {
     Pipe,
@@ -80,10 +86,6 @@ impl Console {
         let is_anonymous = kind == Kind::Pipe && metadata.dev() == sample.metadata()?.dev();
         let watched = if is_anonymous || metadata.file_type().is_socket() { number } else { -1 };
         Ok(Self { number, watched, has_reader: true, kind, loss: None, main_thread })
-    }
-
-    pub(super) fn is_file_or_terminal(&self) -> bool {
-        matches!(self.kind, Kind::File | Kind::Terminal)
     }
 
     pub(super) fn write(&mut self, mut bytes: &[u8]) {

@@ -14,16 +14,19 @@ use std::time::Duration;
 use libc::{POLLHUP, POLLIN, STDERR_FILENO, STDOUT_FILENO};
 use logdrive::internals::cli::sys::{FileId, Mutex, stream, thread};
 
-use super::console::Console;
+use super::console::{self, Console};
 use super::events::{Event, Events};
-use super::is_process_one;
 use super::queue::Queue;
+use super::{is_process_one, node};
 use crate::sys::{at_start, pipe};
 
 /// The default capacity of a pipe.
 const READ_BYTES: usize = 64 << 10;
 /// Node.js waits for a file or a terminal, but at `process.exit` drops what a pipe has not taken.
-/// More than this would soon use up the 64 MiB that Linux allows all pipes of a user.
+/// Other programs keep the default, because Linux allows all pipes of a user only 64 MiB.
+///
+/// Handing over the file itself and following it is no remedy. Other processes may write to that
+/// file too, and their lines would be sent as the program's.
 const LARGE_PIPE_BYTES: libc::c_int = 512 << 10;
 const PYTHON_UNBUFFERED: &str = "PYTHONUNBUFFERED";
 
@@ -39,9 +42,14 @@ pub(super) fn start_all(
         command.env(PYTHON_UNBUFFERED, "1");
     }
 
+    let is_node = node::is_run_by(command);
     let mut copiers = Vec::new();
     let mut add = |stream, numbers: &[RawFd]| {
         let (copier, writer) = Copier::start(stream, numbers, copiers.len(), queue, events)?;
+        if is_node && console::is_file_or_terminal(numbers[0]) {
+            pipe::enlarge(&writer, LARGE_PIPE_BYTES);
+        }
+
         copiers.push(copier);
         io::Result::Ok(writer)
     };
@@ -97,9 +105,6 @@ impl Copier {
         }
 
         let console = Console::new(stream::standard(numbers[0]), &writer, events.notifier())?;
-        if console.is_file_or_terminal() {
-            pipe::enlarge(&reader, LARGE_PIPE_BYTES);
-        }
 
         let reader = Arc::new(reader);
         let source =

@@ -6,24 +6,26 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use logdrive::internals::cli::client::{
-    AdapterApi, Call, ClientExt, EXTENDED_END, Route, Start, UnfinishedRecords,
+    AdapterApi, ClientExt, EXTENDED_END, Start, UnfinishedRecords,
 };
 use logdrive::internals::cli::config::ConfigExt;
-use logdrive::internals::cli::record::{Structured, Tag};
+use logdrive::internals::cli::record::{Structured, Value};
 use logdrive::internals::cli::slots::{advice, survey};
 use logdrive::internals::cli::sys::thread;
 use logdrive::internals::cli::time::Clock;
-use logdrive::{Client, Config, Severity};
+use logdrive::{Client, Config};
 
 use super::ending::Ending;
-use super::events::{Event, Events};
+use super::events::{Event, Events, Notifier};
+use super::output::Output;
 use super::queue::{Item, Queue};
 use super::tail::Tail;
 use super::{is_process_one, warn, warn_of_no_logging};
+use crate::parser::Format;
+use crate::parser::filter::Kind;
+use crate::parser::pipe::PipeParser;
 use crate::shared::orphans::{OrphanRecovery, Outputs};
 use crate::shared::{client_kind, orphans};
-use crate::sidecar::files::parse::Format;
-use crate::sidecar::files::pipe::PipeParser;
 
 /// The part of `record.bytes_max` that is left for the time and the attributes `stream` and `part`.
 const ATTRIBUTES_BYTES: usize = 128;
@@ -58,11 +60,12 @@ impl Logger {
         let logger = self.clone();
         let queue = CloseOnDrop(queue);
         let ended = events.on_drop(Event::LoggerEnded);
+        let main_thread = events.notifier();
         events.is_logging = true;
 
         let started = thread::start("logdrive-log", move || {
             let (_ended, queue) = (ended, queue);
-            if let Err(error) = logger.run(&queue.0) {
+            if let Err(error) = logger.run(&queue.0, &main_thread) {
                 warn_of_no_logging(&error);
             }
         });
@@ -103,7 +106,7 @@ impl Logger {
         if is_fixed { Duration::ZERO } else { EXTENDED_END }
     }
 
-    fn run(&self, queue: &Queue) -> Result<(), Box<dyn Error>> {
+    fn run(&self, queue: &Queue, main_thread: &Notifier) -> Result<(), Box<dyn Error>> {
         let settings = self.config.settings()?;
         let text_bytes_max = settings.part_bytes_max() - ATTRIBUTES_BYTES;
 
@@ -113,14 +116,19 @@ impl Logger {
         AdapterApi::of(&client).levels().start_threads();
 
         let unfinished = UnfinishedRecords::begin(&client);
-        let (ending, tails) = match &self.format {
-            Some(format) => {
-                let parsers = self.parsers(&client, format, text_bytes_max);
-                (self.send_lines(&client, queue, parsers, &unfinished), Vec::new())
-            }
-            None => self.keep_tails(queue, text_bytes_max),
-        };
-        self.send_ending(&client, &ending, tails);
+        main_thread.send(Event::ClientOpened);
+
+        let output = Output::new(&client);
+        let parsers = self.parsers(&client, text_bytes_max);
+        let mut tails = Vec::new();
+        if self.sends_all_lines() {
+            output.report_program_level();
+        } else {
+            tails.extend(self.streams.iter().map(|stream| Tail::new(stream, text_bytes_max)));
+        }
+
+        let (ending, filtered) = self.read(queue, parsers, &mut tails, &output, &unfinished);
+        self.send_ending(&client, &output, &ending, tails, filtered);
         unfinished.end();
 
         let client = ManuallyDrop::into_inner(client);
@@ -128,7 +136,14 @@ impl Logger {
         self.deliver(&settings.client.name, close)
     }
 
-    fn parsers(&self, client: &Client, format: &Format, text_bytes_max: usize) -> Vec<PipeParser> {
+    /// If not, the last record has the end of the output after a failure.
+    fn sends_all_lines(&self) -> bool {
+        self.format.as_ref().is_some_and(|format| format.filter.kind == Kind::Any)
+    }
+
+    /// Returns one for each stream, or none with `--exit-only`.
+    fn parsers(&self, client: &Client, text_bytes_max: usize) -> Vec<PipeParser> {
+        let Some(format) = &self.format else { return Vec::new() };
         let options = AdapterApi::of(client).options();
         let sensitive = options.sensitive.clone();
         let format = Format { sends_types: options.sends_types, sensitive, ..format.clone() };
@@ -136,29 +151,37 @@ impl Logger {
         self.streams.iter().map(parser).collect()
     }
 
-    fn send_lines(
+    /// Passes the output to the `parsers` and the `tails`, until the program has ended. Also
+    /// returns the number of records that the parsers have left out.
+    fn read(
         &self,
-        client: &Client,
         queue: &Queue,
         mut parsers: Vec<PipeParser>,
+        tails: &mut [Tail],
+        output: &Output<'_>,
         unfinished: &UnfinishedRecords<'_>,
-    ) -> Ending {
+    ) -> (Ending, u64) {
         let emit = &|severity, body: Structured<'_>| {
             unfinished.clear();
-            send(client, severity, body);
+            output.send_printed(severity, body);
         };
 
         let ending = loop {
             let item = queue.try_pop().or_else(|| {
-                store_unfinished(client, &mut parsers, unfinished);
+                store_unfinished(output, &mut parsers, unfinished);
                 queue.pop(parsers.iter().filter_map(PipeParser::deadline).min())
             });
 
             // Timeouts follow the times of the reads, so that a backlog splits no stack trace.
             let now = match item {
                 Some(Item::Chunk(chunk)) => {
-                    unfinished.set_busy_since(chunk.read.wall);
-                    parsers[chunk.pipe].feed(&chunk.bytes, chunk.read, emit);
+                    if let Some(tail) = tails.get_mut(chunk.pipe) {
+                        tail.feed(&chunk.bytes);
+                    }
+                    if let Some(parser) = parsers.get_mut(chunk.pipe) {
+                        unfinished.set_busy_since(chunk.read.wall);
+                        parser.feed(&chunk.bytes, chunk.read, emit);
+                    }
                     chunk.read.moment
                 }
                 Some(Item::End(ending)) => break ending,
@@ -170,25 +193,22 @@ impl Logger {
             }
         };
 
-        for parser in parsers {
-            parser.finish(self.clock.moment(), emit);
-        }
-        ending
+        let counts = parsers.into_iter().map(|parser| parser.finish(self.clock.moment(), emit));
+        (ending, counts.sum())
     }
 
-    fn keep_tails(&self, queue: &Queue, text_bytes_max: usize) -> (Ending, Vec<Tail>) {
-        let mut tails = Vec::from_iter(self.streams.iter().map(|it| Tail::new(it, text_bytes_max)));
-        loop {
-            match queue.pop(None) {
-                Some(Item::Chunk(chunk)) => tails[chunk.pipe].feed(&chunk.bytes),
-                Some(Item::End(ending)) => return (ending, tails),
-                None => {}
-            }
-        }
-    }
-
-    fn send_ending(&self, client: &Client, ending: &Ending, tails: Vec<Tail>) {
+    fn send_ending(
+        &self,
+        client: &Client,
+        output: &Output<'_>,
+        ending: &Ending,
+        tails: Vec<Tail>,
+        filtered: u64,
+    ) {
         let mut attributes = ending.attributes();
+        if filtered > 0 && self.sends_all_lines() {
+            attributes.push("filtered_records", Value::Unsigned(filtered));
+        }
         if ending.is_failure() {
             let sensitive = AdapterApi::of(client).options().sensitive.as_ref();
             for tail in tails {
@@ -199,7 +219,7 @@ impl Logger {
         let message = ending.message(&self.program);
         let time = Some(self.clock.wall_nanos());
         let body = Structured { fields: attributes.fields(), time, text: message.as_bytes() };
-        send(client, ending.severity(), body);
+        output.send(ending.severity(), body);
     }
 
     /// Calls `close`, delivers what the program's own clients have left, and warns of the rest.
@@ -231,14 +251,12 @@ impl Logger {
 /// Keeps the records that wait for more lines where they survive a kill. That parses them a second
 /// time, so it is done only when there is no other work.
 fn store_unfinished(
-    client: &Client,
+    output: &Output<'_>,
     parsers: &mut [PipeParser],
     unfinished: &UnfinishedRecords<'_>,
 ) {
     let add = &|severity, body: Structured<'_>| {
-        if let Some(route) = route(client, severity) {
-            unfinished.add(route, body);
-        }
+        output.preview(severity, body, |route, body| unfinished.add(route, body));
     };
 
     for parser in parsers {
@@ -247,20 +265,4 @@ fn store_unfinished(
         }
     }
     unfinished.store();
-}
-
-/// By default, this waits for room in the rings during a burst, but not in an outage.
-fn send(client: &Client, severity: Severity, body: Structured<'_>) {
-    if let Some(route) = route(client, severity) {
-        let adapter = AdapterApi::of(client);
-        let _counted_and_reported = adapter.write_message(route, None, body, Tag::default());
-    }
-}
-
-#[inline]
-fn route(client: &Client, severity: Severity) -> Option<Route> {
-    if !client.is_enabled(severity) {
-        return None;
-    }
-    AdapterApi::of(client).route(severity, Call::default())
 }

@@ -7,8 +7,8 @@
 //!
 //! The main thread supervises the program (`program`), and never waits for the console or the
 //! client. Each pipe has a thread (`copier`), so that a blocked stream does not hold up the other.
-//! The `logger` opens the client only after the program has started. The program therefore neither
-//! waits for that, nor inherits anything from the client. As process 1 of a container, the main
+//! The `logger` opens the client before the program starts, so that a kill at any later time leaves
+//! a trace. It passes the parser's records to `output`. As process 1 of a container, the main
 //! thread finally ends the remaining processes (`others`).
 
 mod arguments;
@@ -17,7 +17,9 @@ mod copier;
 mod ending;
 mod events;
 mod logger;
+mod node;
 mod others;
+mod output;
 mod program;
 mod queue;
 mod script;
@@ -44,6 +46,8 @@ use crate::sys::{allocator, child};
 
 /// The exit code for a failure of this command itself, as with `env`.
 const OWN_FAILURE: i32 = 125;
+/// How long the program's start waits for the client, which a hung disk may hold up.
+const OPEN_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long the pipes are read after the program's end. A child such as `tee` may still have its
 /// last lines.
 const PIPES_TIMEOUT: Duration = Duration::from_millis(200);
@@ -82,7 +86,7 @@ pub(crate) fn exit_for_usage(error: &clap::Error) -> ! {
 fn supervise(arguments: &Arguments, inherited: Inherited) -> Result<Status, Box<dyn Error>> {
     arguments.check_options()?;
     let config = arguments.config();
-    let format = arguments.parsing.format()?;
+    let format = arguments.format()?;
     let clock = Clock::start();
     let mut events = Events::start(clock)?;
 
@@ -96,10 +100,9 @@ fn supervise(arguments: &Arguments, inherited: Inherited) -> Result<Status, Box<
         None => Vec::new(),
     };
 
-    let started = program::start(command, inherited, clock);
     let logger = config.map(|config| Logger {
         config,
-        format: (!arguments.exit_only).then_some(format),
+        format,
         streams: copiers.iter().map(Copier::stream).collect(),
         program: arguments.program_name(),
         clock,
@@ -108,8 +111,9 @@ fn supervise(arguments: &Arguments, inherited: Inherited) -> Result<Status, Box<
         logger.start(queue.clone(), &mut events);
     }
 
-    let mut ending = match started {
-        Ok(program) => program.wait(&mut events),
+    let early_signals = events.await_client(OPEN_TIMEOUT);
+    let mut ending = match program::start(command, inherited, clock) {
+        Ok(program) => program.wait(&early_signals, &mut events),
         Err(error) => {
             let path = arguments.command[0].display();
             warn(&format!("cannot run {path}: {error}"));

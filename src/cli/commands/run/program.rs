@@ -58,8 +58,12 @@ fn has_terminal() -> bool {
 }
 
 impl Program {
-    /// Waits for the program's end.
-    pub(super) fn wait(mut self, events: &mut Events) -> Ending {
+    /// Forwards the `early_signals`, which came before its start, and waits for the program's end.
+    pub(super) fn wait(mut self, early_signals: &[c_int], events: &mut Events) -> Ending {
+        for signal in early_signals {
+            self.forward(*signal);
+        }
+
         loop {
             let Some(signal) = events.next(None) else { continue };
             if signal.number != SIGCHLD {

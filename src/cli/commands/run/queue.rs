@@ -9,7 +9,7 @@ use logdrive::internals::cli::sys::{Condvar, Mutex};
 use logdrive::internals::cli::time::Clock;
 
 use super::ending::Ending;
-use crate::sidecar::files::Now;
+use crate::parser::read_time::Now;
 
 /// With this much in the queue, the program waits for the parser as it would for a slow console.
 const QUEUE_BYTES_MAX: usize = 1 << 20;

@@ -1,4 +1,4 @@
-//! The end of a stream, which `--exit-only` sends after a failure.
+//! The end of a stream, which `--exit-only` and `--errors-only` send after a failure.
 
 use std::collections::VecDeque;
 

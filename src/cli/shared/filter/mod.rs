@@ -2,10 +2,7 @@
 //!
 //! A filter selects the same records whatever `format` their client has used.
 
-mod attribute;
-mod grep_syntax;
 mod needle;
-mod python_literal;
 mod required;
 mod search;
 pub(crate) mod when;
@@ -23,8 +20,8 @@ use logdrive::internals::cli::util::sort;
 use memchr::memmem::Finder;
 use regex::bytes::Regex;
 
+use crate::condition::attribute::{Attribute, parse_pair};
 use crate::inspect::timeline::{Places, Selector};
-use crate::shared::filter::attribute::Attribute;
 use crate::shared::filter::needle::Needle;
 use crate::shared::filter::search::Search;
 use crate::shared::filter::when::When;
@@ -252,13 +249,14 @@ impl Matcher {
             return true;
         }
 
-        let mut fields = members(value);
-        if message != value {
-            fields.extend(members(message).fields());
-        }
+        let mut fields = if message == value { FieldsBuf::unbounded() } else { members(value) };
         for (name, value) in record.headers() {
             fields.push(name, Value::String(value.unwrap_or_default()));
         }
+        if attributes.iter().any(|it| it.is_outcome && !it.is_in(fields.fields(), origin)) {
+            return false;
+        }
+        fields.extend(members(message).fields());
 
         let severity = severity(record);
         attributes.iter().chain(own_host).all(|attribute| {
@@ -295,11 +293,6 @@ impl Selector for Matcher {
 /// Returns whether `found` is one of the values of a flag, or that flag was not given.
 fn is_wanted(values: &[String], found: Option<&[u8]>) -> bool {
     values.is_empty() || values.iter().any(|value| found == Some(value.as_bytes()))
-}
-
-fn parse_pair(text: &str) -> Result<(String, String), String> {
-    let (name, value) = text.split_once('=').ok_or("expected NAME=VALUE")?;
-    Ok((name.to_owned(), value.to_owned()))
 }
 
 #[inline]

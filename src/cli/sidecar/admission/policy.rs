@@ -16,7 +16,7 @@ use logdrive::internals::cli::record::{
 };
 use logdrive::internals::cli::source::Slice;
 
-use crate::sidecar::filter::Filter;
+use crate::parser::filter::Filter;
 use crate::sidecar::settings::Pairs;
 
 /// Records are queued in chunks of about this size, so that one request can span many batches.
@@ -72,7 +72,7 @@ pub(crate) struct Records {
     /// The encoded size of the records in bytes. The attributes of messages that were left out as
     /// too large count too, so that they add to a request's size limit.
     pub bytes: usize,
-    /// Messages excluded by `severity_min` or `leave_out`.
+    /// Messages that the source's filter has left out.
     pub filtered: u64,
     /// Messages left out because their attributes cannot fit a batch.
     pub oversized: u64,
@@ -231,6 +231,11 @@ impl Policy {
         self.encode_part(message, None, records);
     }
 
+    fn is_filtered(&self, message: &Message<'_>, fields: Fields<'_>) -> bool {
+        let Message { severity, wall_nanos, text, .. } = *message;
+        severity < self.filter.severity_min || self.filter.drops(wall_nanos, severity, text, fields)
+    }
+
     /// Like [`Policy::encode`], but `message` may be one fragment of a longer message. `first_part`
     /// is the `part` number of the fragment's first record, or `None` for a whole message.
     ///
@@ -243,11 +248,6 @@ impl Policy {
         records: &mut Records,
     ) -> Option<u32> {
         let mut part = first_part.unwrap_or(1);
-        if part == 1 && !self.filter.accepts(message.severity, message.text) {
-            records.filtered += 1;
-            return None;
-        }
-
         let mut all = FieldsBuf::unbounded();
         for (name, text) in &self.attributes {
             all.push(name, Value::String(text));
@@ -260,6 +260,11 @@ impl Policy {
         }
         for fields in message.fields {
             all.extend(*fields);
+        }
+
+        if part == 1 && self.is_filtered(message, all.fields()) {
+            records.filtered += 1;
+            return None;
         }
 
         let mut limit = self.limits.text_bytes(all.fields(), message.text);

@@ -1,27 +1,23 @@
 //! The file source's command-line flags and `[[tail]]` sections.
 
 use std::error::Error;
-use std::time::Duration;
 
 use glob::Pattern;
 use logdrive::internals::cli::client::AdapterApi;
-use logdrive::internals::cli::config::{parse_duration, unexpanded_path};
+use logdrive::internals::cli::config::unexpanded_path;
 use logdrive::{Client, Severity};
 use serde::Deserialize;
 
+use crate::parser::Format;
+use crate::parser::options::{Options, Parse};
 use crate::sidecar::files::deleted_limit::DeletedLimit;
 use crate::sidecar::files::globs;
-use crate::sidecar::files::parse::multiline::Multiline;
-use crate::sidecar::files::parse::timestamp::Timestamps;
-use crate::sidecar::files::parse::{Format, encoding};
 use crate::sidecar::files::rules::Rule;
 use crate::sidecar::settings;
 use crate::sidecar::settings::Attributes;
 
 const FLUSH_TIMEOUT: &str = "2s";
-const FLUSH_TIMEOUT_MAX: Duration = Duration::from_secs(3600);
 const HEADING: &str = "Files (see docs/sidecar.md)";
-const PIPE_HEADING: &str = "Parsing (see docs/sidecar.md)";
 
 // The flags that describe one `[[tail]]` section. clap would show a doc comment as help.
 #[derive(Clone, Debug, clap::Args)]
@@ -64,6 +60,14 @@ pub(crate) struct TailFlags {
     /// Remove colours and other escape sequences, and keep only the last state of a progress bar
     #[arg(long, requires = "tail", help_heading = HEADING)]
     strip_escapes: bool,
+    /// Leave out the records that `cat --search` would find with REGEX, such as 'GET /health'. May
+    /// be repeated
+    #[arg(long, value_name = "REGEX", requires = "tail", allow_hyphen_values = true, help_heading = HEADING)]
+    drop: Vec<String>,
+    /// Leave out the records that `cat --where` would find, as in request.uri=/health. If repeated,
+    /// any may match
+    #[arg(long, value_name = "NAME=VALUE", requires = "tail", help_heading = HEADING)]
+    drop_where: Vec<String>,
     /// Limit the disk space of the deleted files that stay open until they are read, as in an
     /// outage. Beyond it, the oldest are lost. It applies to each glob. With `auto`, they may grow
     /// while a fifth of the disk is free [default: no limit]
@@ -91,57 +95,11 @@ impl TailFlags {
             timezone: flags.timezone,
             encoding: flags.encoding,
             strip_escapes: flags.strip_escapes,
+            drop: flags.drop,
+            drop_where: flags.drop_where,
             deleted_bytes_max: flags.deleted_bytes_max,
             ..Tail::default()
         })
-    }
-}
-
-// The same parsing flags for a program's output, with other defaults.
-#[derive(Clone, Debug, clap::Args)]
-pub(crate) struct PipeFlags {
-    /// Multiline mode: lines, traces to join stack traces, or a regex or glob for the
-    /// first line of a record, as in '^\d{4}-'
-    #[arg(long, value_name = "MODE", default_value = "traces", help_heading = PIPE_HEADING)]
-    records: String,
-    /// Ship a multiline record after this long without a further line
-    #[arg(long, value_name = "DURATION", default_value = "1s", help_heading = PIPE_HEADING)]
-    flush_timeout: String,
-    /// How to parse each record. Except with text, escape sequences and the earlier states of a
-    /// progress bar are removed
-    #[arg(long, value_name = "FORMAT", default_value = "auto", help_heading = PIPE_HEADING)]
-    parse: Parse,
-    /// Use each record's own timestamp: auto, none, or a strftime format [default: that of a JSON
-    /// or logfmt line that is parsed]
-    #[arg(long, value_name = "FORMAT", help_heading = PIPE_HEADING)]
-    timestamp: Option<String>,
-    /// Time zone of timestamps without a zone: local, utc, a name such as Europe/Paris, or an
-    /// offset such as +02:00 [default: local]
-    #[arg(long, value_name = "ZONE", allow_hyphen_values = true, help_heading = PIPE_HEADING)]
-    timezone: Option<String>,
-    /// Character encoding of the output, such as latin1, gbk or utf-16le [default: utf-8]
-    #[arg(long, value_name = "NAME", help_heading = PIPE_HEADING)]
-    encoding: Option<String>,
-}
-
-impl PipeFlags {
-    /// Compiles the flags. An error names the invalid value and what is allowed.
-    pub(crate) fn format(&self) -> Result<Format, Box<dyn Error>> {
-        let flags = self.clone();
-        // A line is read from a pipe as it is written, so that time is as good as its own.
-        let ignores_times = flags.parse == Parse::Text && flags.timezone.is_none();
-
-        let section = Tail {
-            records: Some(flags.records),
-            flush_timeout: Some(flags.flush_timeout),
-            parse: Some(flags.parse),
-            timestamp: flags.timestamp.or(ignores_times.then(|| "none".to_owned())),
-            timezone: flags.timezone,
-            encoding: flags.encoding,
-            strip_escapes: flags.parse != Parse::Text,
-            ..Tail::default()
-        };
-        section.format(None)
     }
 }
 
@@ -165,6 +123,10 @@ pub(crate) struct Tail {
     severity_min: Option<String>,
     #[serde(default)]
     leave_out: Vec<String>,
+    #[serde(default)]
+    drop: Vec<String>,
+    #[serde(default)]
+    drop_where: Vec<String>,
     start: Option<StartPosition>,
     records: Option<String>,
     flush_timeout: Option<String>,
@@ -229,17 +191,6 @@ pub(crate) enum StartPosition {
     End,
     /// Read the existing content
     Beginning,
-}
-
-#[derive(Clone, Copy, Debug, Deserialize, PartialEq, Eq, clap::ValueEnum)]
-#[serde(rename_all = "lowercase")]
-enum Parse {
-    /// Ship the text unchanged
-    Text,
-    /// Take the message, level, timestamp and typed attributes from a JSON object
-    Json,
-    /// The same from JSON and from logfmt, as in `level=warn msg="too slow"`
-    Auto,
 }
 
 impl Tail {
@@ -310,46 +261,34 @@ impl Tail {
     }
 
     fn format(&self, client: Option<&Client>) -> Result<Format, Box<dyn Error>> {
-        let parses_json = matches!(self.parse, Some(Parse::Json | Parse::Auto));
-        if !parses_json && (self.message_field.is_some() || self.level_field.is_some()) {
-            return Err(
-                "message_field and level_field need `parse = \"json\"` or `\"auto\"`".into()
-            );
-        }
-
-        let timeout = self.flush_timeout.as_deref().unwrap_or(FLUSH_TIMEOUT);
-        let flush_timeout = parse_duration(timeout)
-            .filter(|timeout| !timeout.is_zero() && *timeout <= FLUSH_TIMEOUT_MAX)
-            .ok_or_else(|| {
-                format!("invalid flush timeout `{timeout}`: use a duration from `1ms` to `1h`")
-            })?;
-
-        let format = self.timestamp.as_deref();
-        let zone = self.timezone.as_deref();
-        let field = self.timestamp_field.as_deref();
-        let has_times = format != Some("none");
-
-        Ok(Format {
+        let options = Options {
+            records: self.records.as_deref().unwrap_or("traces"),
+            flush_timeout: self.flush_timeout.as_deref().unwrap_or(FLUSH_TIMEOUT),
+            parse: self.parse.unwrap_or(Parse::Text),
+            message_field: self.message_field.as_deref(),
+            level_field: self.level_field.as_deref(),
+            timestamp_field: self.timestamp_field.as_deref(),
+            timestamp: self.timestamp.as_deref(),
+            timezone: self.timezone.as_deref(),
+            encoding: self.encoding.as_deref(),
+            strips_escapes: self.strip_escapes,
+        };
+        let severity_min = self.severity_min.as_deref();
+        let mut format = Format {
             stream: settings::stream(client, self.topic.as_deref())?,
             attributes: settings::attributes(client, &self.attributes)?,
             severity: self.severity.as_deref().map_or(Ok(Severity::Info), str::parse)?,
             detects_severity: self.detect_severity.unwrap_or(true),
-            filter: settings::filter(self.severity_min.as_deref(), &self.leave_out)?,
-            records: self.records.as_deref().map_or(Ok(Multiline::Traces), Multiline::parse)?,
-            flush_timeout,
-            encoding: self.encoding.as_deref().map(encoding::by_label).transpose()?,
-            timestamps: has_times.then(|| Timestamps::new(format, zone, field)).transpose()?,
-            parses_json,
-            parses_logfmt: self.parse == Some(Parse::Auto),
-            sends_types: client.is_none_or(|client| AdapterApi::of(client).options().sends_types),
-            marks_added: client.is_some_and(|client| {
-                let options = AdapterApi::of(client).options();
-                options.may_flatten || options.separates_files
-            }),
-            sensitive: client.and_then(|client| AdapterApi::of(client).options().sensitive.clone()),
-            message_field: self.message_field.clone(),
-            level_field: self.level_field.clone(),
-            strips_escapes: self.strip_escapes,
-        })
+            filter: settings::filter(severity_min, &self.leave_out, &self.drop, &self.drop_where)?,
+            ..options.format()?
+        };
+
+        if let Some(client) = client {
+            let options = AdapterApi::of(client).options();
+            format.sends_types = options.sends_types;
+            format.marks_added = options.may_flatten || options.separates_files;
+            format.sensitive = options.sensitive.clone();
+        }
+        Ok(format)
     }
 }

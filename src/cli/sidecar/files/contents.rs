@@ -14,14 +14,14 @@ use std::sync::Arc;
 use logdrive::internals::cli::sys::FileId;
 use memchr::memmem;
 
+use crate::parser::encoding::Charset;
 use crate::sidecar::files::archive::{Archive, Compression};
 use crate::sidecar::files::checkpoint::Stamp;
 use crate::sidecar::files::fingerprint::{Head, Mark};
 use crate::sidecar::files::handles::Handles;
+use crate::sidecar::files::holes::HOLE;
 use crate::sidecar::files::listing::ListedFile;
 use crate::sidecar::files::notice::unreadable;
-use crate::sidecar::files::parse::HOLE;
-use crate::sidecar::files::parse::encoding::Charset;
 use crate::sidecar::files::reconcile::{Contents, QueryResult, Unavailable};
 use crate::sidecar::files::rules::Rule;
 use crate::sidecar::files::{SECOND, fingerprint};

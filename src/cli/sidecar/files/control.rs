@@ -9,8 +9,8 @@ use std::sync::Arc;
 use logdrive::internals::cli::source::Unread;
 use logdrive::internals::cli::sys::Mutex;
 
+use crate::parser::emitter::Counts;
 use crate::sidecar::files::notice::{FileLoss, Notice};
-use crate::sidecar::files::parse::emitter::Counts;
 use crate::sidecar::files::rules::Rule;
 use crate::sidecar::kubernetes::PodCache;
 

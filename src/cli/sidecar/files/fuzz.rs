@@ -8,8 +8,9 @@ use logdrive::internals::cli::accounting::Moment;
 use logdrive::internals::cli::batch::crc32c;
 use logdrive::internals::cli::record::{Record, Structured};
 
-use crate::sidecar::files::parse::emitter::Sink;
-use crate::sidecar::files::parse::{Boundary, Format, Input, Parser, Progress};
+use crate::parser::emitter::Sink;
+use crate::parser::{Boundary, Format, Progress};
+use crate::sidecar::files::parse::{Block, FileParser};
 use crate::sidecar::files::{Now, checkpoint, config};
 
 const RECORD_BYTES_MAX: usize = 128;
@@ -47,7 +48,7 @@ impl Sink for SizeCheck {
 pub fn log_file(file: &[u8]) {
     let (path, now) = (Path::new("/a"), Now { moment: Moment(0), wall: 1 << 60 });
     for format in &*FORMATS {
-        let (mut parser, mut progress) = (Parser::new(RECORD_BYTES_MAX), Progress::default());
+        let (mut parser, mut progress) = (FileParser::new(RECORD_BYTES_MAX), Progress::default());
         let mut offset = 0;
         for (end, boundary) in [
             (file.len() / 3, Boundary::EndOfFile { flush: false }),
@@ -55,7 +56,7 @@ pub fn log_file(file: &[u8]) {
             (file.len(), Boundary::Final),
         ] {
             let (prefix, bytes) = (&file[..end], &file[offset..end]);
-            let input = Input {
+            let input = Block {
                 path,
                 links: &Default::default,
                 pod: None,
@@ -64,7 +65,6 @@ pub fn log_file(file: &[u8]) {
                 bytes,
                 boundary,
                 holes_until: file.len() as u64 / 2,
-                pipe: None,
             };
             offset += parser.parse(input, format, &mut progress, &mut SizeCheck, now);
             assert!(offset <= end);

@@ -15,11 +15,9 @@
 //! | find files | `listing`, `globs`, `names`, `symlinks` |
 //! | identify them | `reconcile` (the decisions), `contents` (their I/O), `fingerprint` |
 //! | resume them after a boot | `power_failure` |
-//! | read them | `reader`, `handles`, `archive`, `parse`, `pods` |
+//! | read them | `reader`, `handles`, `archive`, `parse`, `holes`, `pod`, `pods` |
 //! | remember them | `table`, `checkpoint`, `store`, `retire`, `deleted_limit` |
 //! | vouch for them | `coverage`, `goals`, `unseen`, `truncation` |
-//!
-//! `pipe` applies the same parser to the output of a program, for `logdrive run`.
 //!
 //! How users see rotations, losses and limits is in `docs/sidecar-reference.md`.
 
@@ -27,6 +25,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use logdrive::InstanceId;
 use logdrive::internals::cli::accounting::{Moment, SourcePosition};
 use logdrive::internals::cli::record::{Record, Structured};
 use logdrive::internals::cli::slots::{Slot, SourcesDir};
@@ -34,9 +33,10 @@ use logdrive::internals::cli::source::{
     Admission, EndReporter, Limits, RecordSource, Slice, Unread,
 };
 use logdrive::internals::cli::time::{Clock, uptime};
-use logdrive::{InstanceId, Severity};
 
-use crate::sidecar::time::SECOND;
+use crate::parser::emitter::Sink;
+use crate::parser::read_time::{Now, ReadTimes};
+use crate::parser::time::SECOND;
 
 mod archive;
 pub(crate) mod checkpoint;
@@ -51,11 +51,12 @@ pub(crate) mod fuzz;
 mod globs;
 mod goals;
 mod handles;
+mod holes;
 mod listing;
 mod names;
 mod notice;
-pub(crate) mod parse;
-pub(crate) mod pipe;
+mod parse;
+mod pod;
 mod pods;
 mod power_failure;
 pub(crate) mod preview;
@@ -80,8 +81,7 @@ mod watch;
 pub(crate) use control::{Control, Metrics};
 use fingerprint::Mark;
 use handles::{Budget, Handles};
-use parse::Parser;
-use parse::emitter::Sink;
+use parse::FileParser;
 use reader::Reader;
 use store::Store;
 use table::Table;
@@ -89,46 +89,6 @@ use tailer::Tailer;
 
 /// The pause between attempts to open the checkpoints.
 const RETRY_INTERVAL: Duration = Duration::from_millis(250);
-
-/// The monotonic time for timeouts, and the wall time to compare with modification times.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Now {
-    pub(crate) moment: Moment,
-    pub(crate) wall: u64,
-}
-
-impl Now {
-    pub(crate) fn of(clock: Clock) -> Self {
-        Self { moment: clock.moment(), wall: clock.wall_nanos() }
-    }
-}
-
-/// Detects the severity in a message from a source other than a file. Defaults to INFO.
-pub(crate) fn severity_of(text: &[u8]) -> Severity {
-    parse::severity::of(text, Severity::Info).unwrap_or(Severity::Info)
-}
-
-/// Generates timestamps for records without one. They increase strictly, because stores sort by
-/// time and some deduplicate equal lines with equal timestamps.
-#[derive(Clone, Default)]
-struct ReadTimes {
-    last: u64,
-}
-
-impl ReadTimes {
-    /// Moves the next timestamp forward to `wall`, the wall clock in nanoseconds. It moves backward
-    /// only if it is more than a second ahead, as after the clock was set back.
-    fn advance(&mut self, wall: u64) {
-        if self.last.saturating_sub(wall) > SECOND || wall > self.last {
-            self.last = wall;
-        }
-    }
-
-    fn next(&mut self) -> u64 {
-        self.last += 1;
-        self.last
-    }
-}
 
 /// The record source through which the batcher reads the followed log files.
 pub(crate) struct Files {
@@ -204,7 +164,7 @@ impl Files {
         dir.forget_kept();
 
         let reader =
-            Reader::new(Parser::new(self.record_bytes_max), Handles::new(Budget::of_process()));
+            Reader::new(FileParser::new(self.record_bytes_max), Handles::new(Budget::of_process()));
         Ok(Some(Tailer::new(self.control.clone(), table, store, reader, uptime::boot_time())))
     }
 

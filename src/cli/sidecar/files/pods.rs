@@ -12,9 +12,8 @@ use std::time::Duration;
 
 use logdrive::internals::cli::accounting::Moment;
 
-use crate::sidecar::files::parse::pod;
-use crate::sidecar::files::symlinks;
 use crate::sidecar::files::table::{Generation, Table};
+use crate::sidecar::files::{pod, symlinks};
 use crate::sidecar::kubernetes::{PodCache, PodKey, PodMetadata, Refresh};
 
 const WAIT_TIME: Duration = Duration::from_secs(5);

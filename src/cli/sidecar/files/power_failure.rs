@@ -11,8 +11,8 @@
 
 use crate::sidecar::files::checkpoint::Checkpoint;
 use crate::sidecar::files::fingerprint::Mark;
+use crate::sidecar::files::holes;
 use crate::sidecar::files::listing::ListedFile;
-use crate::sidecar::files::parse::holes;
 use crate::sidecar::files::reconcile::{Contents, QueryResult};
 use crate::sidecar::files::table::Generation;
 

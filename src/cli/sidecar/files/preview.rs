@@ -10,16 +10,17 @@ use logdrive::internals::cli::record::{Record, Structured, Value, json, line};
 use logdrive::internals::cli::time::{Clock, UtcNanos};
 use logdrive::internals::cli::util::counted;
 
+use crate::parser::emitter::{Counts, Sink};
+use crate::parser::encoding::Charset;
+use crate::parser::multiline::Multiline;
+use crate::parser::{Boundary, Format, Progress, containers};
 use crate::sidecar::files::archive::Compression;
 use crate::sidecar::files::config::Tail;
 use crate::sidecar::files::contents::{data_length, read_range};
 use crate::sidecar::files::fingerprint::Mark;
 use crate::sidecar::files::listing::{ListedFile, Listing, Target};
 use crate::sidecar::files::notice::{Notice, unreadable};
-use crate::sidecar::files::parse::emitter::{Counts, Sink};
-use crate::sidecar::files::parse::encoding::Charset;
-use crate::sidecar::files::parse::multiline::Multiline;
-use crate::sidecar::files::parse::{Boundary, Format, Input, Parser, Progress, containers};
+use crate::sidecar::files::parse::{Block, FileParser};
 use crate::sidecar::files::table::Table;
 use crate::sidecar::files::{Now, symlinks};
 
@@ -39,7 +40,7 @@ pub(crate) fn describe(
     }
     let listing = Listing::scan(&rules, &Table::default(), true);
 
-    let mut parser = Parser::new(record_bytes_max);
+    let mut parser = FileParser::new(record_bytes_max);
     let now = Now::of(Clock::start());
     let mut lines = Vec::new();
     for rule in &rules {
@@ -68,7 +69,7 @@ pub(crate) fn describe(
 fn preview(
     found: &ListedFile,
     target: &Target,
-    parser: &mut Parser,
+    parser: &mut FileParser,
     now: Now,
 ) -> io::Result<Vec<String>> {
     let file = std::fs::File::open(&found.path)?;
@@ -79,9 +80,9 @@ fn preview(
     let format = &target.rule.format;
     let length = data_length(&file, found.stamp.size)?;
     let mut bytes = Vec::new();
-    read_range(&file, 0..length.min(parser.input_bytes_max() as u64), &mut bytes)?;
+    read_range(&file, 0..length.min(parser.lines.input_bytes_max() as u64), &mut bytes)?;
 
-    let input = Input {
+    let input = Block {
         path: &target.path,
         links: &|| symlinks::follow(&target.path, &found.path),
         pod: None,
@@ -90,11 +91,10 @@ fn preview(
         bytes: &bytes,
         boundary: if length > bytes.len() as u64 { Boundary::BufferFull } else { Boundary::Final },
         holes_until: 0,
-        pipe: None,
     };
     let mut sample = Sample::default();
     parser.parse(input, format, &mut Progress::default(), &mut sample, now);
-    let Counts { filtered, unparsed, .. } = std::mem::take(&mut parser.counts);
+    let Counts { filtered, unparsed, .. } = std::mem::take(&mut parser.lines.counts);
 
     let mut lines = sample.lines;
     lines.truncate(RECORDS_MAX);
@@ -124,7 +124,7 @@ fn preview(
 }
 
 /// Returns whether any line of `input` matches the start pattern.
-fn has_start(input: Input<'_>, format: &Format) -> bool {
+fn has_start(input: Block<'_>, format: &Format) -> bool {
     let charset = Charset::detect(input.prefix, input.bytes, format.encoding);
     let mut decoded = Vec::new();
     let text = charset.decode(&input.bytes[charset.bom_bytes..], true, &mut decoded);

@@ -14,6 +14,8 @@ use std::time::Duration;
 use logdrive::internals::cli::accounting::Moment;
 use logdrive::internals::cli::sys::FileId;
 
+use crate::parser::emitter::Sink;
+use crate::parser::{Boundary, Format, Progress, encoding};
 use crate::sidecar::files::archive::{Archive, Compression};
 use crate::sidecar::files::checkpoint::{Stamp, State};
 use crate::sidecar::files::contents::{data_length, read_range};
@@ -21,10 +23,9 @@ use crate::sidecar::files::control::Finish;
 use crate::sidecar::files::fingerprint::{Head, Mark};
 use crate::sidecar::files::handles::Handles;
 use crate::sidecar::files::notice::{FileLoss, Notice};
-use crate::sidecar::files::parse::emitter::Sink;
-use crate::sidecar::files::parse::{Boundary, Format, Input, Parser, Progress, encoding, pod};
+use crate::sidecar::files::parse::{Block, FileParser};
 use crate::sidecar::files::table::{Generation, Table};
-use crate::sidecar::files::{Now, symlinks};
+use crate::sidecar::files::{Now, pod, symlinks};
 use crate::sidecar::kubernetes::PodMetadata;
 
 /// The number of bytes read from one file before the next file is served. More are read if a single
@@ -105,7 +106,7 @@ struct OpenArchive {
 }
 
 pub(crate) struct Reader {
-    pub(crate) parser: Parser,
+    pub(crate) parser: FileParser,
     pub(crate) handles: Handles,
     /// Set while the sidecar shuts down.
     pub(crate) finish: Option<Finish>,
@@ -119,7 +120,7 @@ pub(crate) struct Reader {
 }
 
 impl Reader {
-    pub(crate) fn new(parser: Parser, handles: Handles) -> Self {
+    pub(crate) fn new(parser: FileParser, handles: Handles) -> Self {
         Self {
             parser,
             handles,
@@ -244,7 +245,7 @@ impl Reader {
         sink: &mut dyn Sink,
         now: Now,
     ) -> Result<ReadResult, ReadResult> {
-        let bytes_max = self.parser.input_bytes_max();
+        let bytes_max = self.parser.lines.input_bytes_max();
         self.load_windows(known, previous, session)?;
         let rule = known.rule.as_ref().ok_or(ReadResult::End)?;
         let [window, earlier] = &self.windows;
@@ -264,15 +265,14 @@ impl Reader {
         let previous_bytes = bytes.len() - window.unread().len();
         let start = offset + previous_bytes as u64;
         let holes_until = holes_until(first, known, start);
-        let input =
-            Input { path, links, pod, prefix, offset, bytes, boundary, holes_until, pipe: None };
+        let input = Block { path, links, pod, prefix, offset, bytes, boundary, holes_until };
 
-        let emitted = self.parser.counts.emitted;
+        let emitted = self.parser.lines.counts.emitted;
         let progress = &mut session.progress;
         let mut consumed = 0;
         let mut awaits_next_file = false;
         if window.is_end && self.has_next_file(table, known) {
-            let before_next = Input { boundary: Boundary::NextFile, ..input };
+            let before_next = Block { boundary: Boundary::NextFile, ..input };
             consumed = self.parser.parse(before_next, &rule.format, progress, sink, now);
             // Only two files are parsed together, so a record cannot wait for a third.
             awaits_next_file = progress.may_continue && consumed >= previous_bytes;
@@ -282,11 +282,11 @@ impl Reader {
         }
         // An archive cannot grow, so its unfinished last record need not wait.
         if window.is_archive && window.is_end && !progress.may_continue && !sink.is_full() {
-            let rest = Input { boundary: Boundary::Final, ..input.after(consumed) };
+            let rest = Block { boundary: Boundary::Final, ..input.after(consumed) };
             consumed += self.parser.parse(rest, &rule.format, progress, sink, now);
         }
 
-        let has_records = self.parser.counts.emitted > emitted;
+        let has_records = self.parser.lines.counts.emitted > emitted;
         let consumed_of_previous = consumed.min(previous_bytes);
         if let Some(previous) = previous {
             table.update(previous.saved.number, |known| {
@@ -298,7 +298,7 @@ impl Reader {
             known.previous = progress.previous;
         });
 
-        let hole = progress.hole.take().and_then(|hole| hole.checked_sub(start));
+        let hole = self.parser.hole.take().and_then(|hole| hole.checked_sub(start));
         if let Some(offset) = hole.and_then(|index| new_hole(table, known, window, index)) {
             self.notice = Some(Notice::Cut { offset, loss: FileLoss::default() });
         } else if has_records && offset == 0 && is_misread(prefix, &rule.format) {
@@ -348,7 +348,7 @@ impl Reader {
     ) -> Boundary {
         let [window, _] = &self.windows;
         if !window.is_end {
-            let is_largest = turn_bytes >= self.parser.input_bytes_max();
+            let is_largest = turn_bytes >= self.parser.lines.input_bytes_max();
             return if is_largest { Boundary::BufferFull } else { Boundary::More };
         }
 
@@ -381,7 +381,7 @@ impl Reader {
         previous: Option<&Generation>,
         session: &mut ParserState,
     ) -> Result<(), ReadResult> {
-        let bytes_max = self.parser.input_bytes_max();
+        let bytes_max = self.parser.lines.input_bytes_max();
         if let Some(previous) = previous
             && (self.load(previous, 1, bytes_max).is_err() || !self.windows[1].is_end)
         {
@@ -454,7 +454,7 @@ fn is_misread(prefix: &[u8], format: &Format) -> bool {
     format.encoding.is_none() && encoding::looks_like_utf16(prefix)
 }
 
-/// Returns [`Input::holes_until`] for an input that begins in `first`, and has the unread bytes of
+/// Returns [`Block::holes_until`] for an input that begins in `first`, and has the unread bytes of
 /// `known` from the offset `start` on.
 fn holes_until(first: &Generation, known: &Generation, start: u64) -> u64 {
     let limit = |generation: &Generation| generation.holes_until.unwrap_or_default();

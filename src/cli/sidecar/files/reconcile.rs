@@ -43,11 +43,10 @@ use crate::sidecar::files::fingerprint::{Head, Mark};
 use crate::sidecar::files::listing::{ListedFile, Listing, Target};
 use crate::sidecar::files::names::Style;
 use crate::sidecar::files::notice::{FileLoss, Notice};
-use crate::sidecar::files::parse::pod;
 use crate::sidecar::files::power_failure::{self, Cut};
 use crate::sidecar::files::rules::Rule;
 use crate::sidecar::files::table::{Generation, Table};
-use crate::sidecar::files::{Now, SECOND, names};
+use crate::sidecar::files::{Now, SECOND, names, pod};
 
 /// How far a modification time may lag: some tools round it down to seconds.
 pub(crate) const TIME_SLACK: u64 = 2 * SECOND;

@@ -10,10 +10,9 @@ use logdrive::internals::cli::sys::FileId;
 
 use crate::sidecar::files::checkpoint::{Checkpoint, Stamp, State};
 use crate::sidecar::files::handles::Handles;
-use crate::sidecar::files::parse::pod;
 use crate::sidecar::files::reader::ROTATED_QUIET;
 use crate::sidecar::files::table::{Generation, Table};
-use crate::sidecar::files::{Now, SECOND};
+use crate::sidecar::files::{Now, SECOND, pod};
 
 /// A deleted file is kept open until it has not changed for this long, because a process that still
 /// has it open may write more.

@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use glob::Pattern;
 
+use crate::parser::Format;
 use crate::sidecar::files::deleted_limit::DeletedLimit;
-use crate::sidecar::files::parse::Format;
 use crate::sidecar::files::{globs, symlinks};
 
 /// One glob of a `[[tail]]` section, with the section's options.

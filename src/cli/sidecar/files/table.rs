@@ -7,11 +7,11 @@ use std::sync::Arc;
 use glob::Pattern;
 use logdrive::internals::cli::accounting::Moment;
 
+use crate::parser::time::PreviousTime;
 use crate::sidecar::files::checkpoint::{Checkpoint, Decoded, ReadTime, State};
 use crate::sidecar::files::fingerprint::{Head, Mark};
 use crate::sidecar::files::globs;
 use crate::sidecar::files::rules::Rule;
-use crate::sidecar::time::PreviousTime;
 
 pub(crate) const GENERATIONS_MAX: usize = 100_000;
 

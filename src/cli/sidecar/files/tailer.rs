@@ -13,6 +13,7 @@ use logdrive::internals::cli::accounting::{Moment, SourcePosition};
 use logdrive::internals::cli::source::{StreamSet, Unread};
 use logdrive::internals::cli::sys::FileId;
 
+use crate::parser::emitter::Sink;
 use crate::sidecar::files::checkpoint::{Stamp, State};
 use crate::sidecar::files::contents::{DiskContents, Inspector};
 use crate::sidecar::files::control::{Control, Finish, Unresolved};
@@ -21,7 +22,6 @@ use crate::sidecar::files::fingerprint::Mark;
 use crate::sidecar::files::goals::Goals;
 use crate::sidecar::files::listing::{ListedFile, Listing};
 use crate::sidecar::files::notice::{FileLoss, Notice, unreadable};
-use crate::sidecar::files::parse::emitter::Sink;
 use crate::sidecar::files::pods::{FilePods, Lookup, Patience};
 use crate::sidecar::files::queue::ReadQueue;
 use crate::sidecar::files::reader::{ReadResult, Reader};
@@ -297,16 +297,16 @@ impl Tailer {
             return false;
         }
 
-        let counts = self.reader.parser.counts;
+        let counts = self.reader.parser.lines.counts;
         let mut empty_reads = 0;
         while !sink.is_full()
             && empty_reads < EMPTY_READS_MAX
             && let Some((known, previous)) =
                 self.queue.pop(&self.table, |number| self.reader.may_continue(number), now.moment)
         {
-            let emitted = self.reader.parser.counts.emitted;
+            let emitted = self.reader.parser.lines.counts.emitted;
             let turn = self.read(&known, previous.as_ref(), sink, now);
-            if self.reader.parser.counts.emitted > emitted {
+            if self.reader.parser.lines.counts.emitted > emitted {
                 self.advanced.extend(previous.iter().chain([&known]).map(|read| read.saved.number));
             } else if matches!(turn, ReadResult::More) {
                 empty_reads += 1;
@@ -314,8 +314,8 @@ impl Tailer {
             self.end_turn(&known, turn, now);
         }
 
-        if counts != self.reader.parser.counts {
-            self.control.update(|status| status.metrics.records = self.reader.parser.counts);
+        if counts != self.reader.parser.lines.counts {
+            self.control.update(|status| status.metrics.records = self.reader.parser.lines.counts);
         }
         !self.queue.is_empty() || self.inspector.is_busy()
     }
@@ -374,7 +374,7 @@ impl Tailer {
             self.control.notify(&known.saved.path, &Notice::TooMuchMetadata);
         }
 
-        let before = self.reader.parser.counts.emitted;
+        let before = self.reader.parser.lines.counts.emitted;
         let turn = self.reader.read(&mut self.table, known, previous, pod, sink, now);
         if let Some(notice) = self.reader.take_notice()
             && !is_excluded
@@ -382,7 +382,7 @@ impl Tailer {
             self.control.notify(&known.saved.path, &notice);
         }
 
-        let emitted = self.reader.parser.counts.emitted - before;
+        let emitted = self.reader.parser.lines.counts.emitted - before;
         if is_unknown && emitted > 0 {
             if !self.pods.was_deleted(known.saved.number, &self.control.pods) {
                 self.control.notify(&known.saved.path, &Notice::UnknownPod);

@@ -28,6 +28,8 @@ pub(crate) struct Journal {
     attributes: Attributes,
     severity_min: Option<String>,
     leave_out: Vec<String>,
+    drop: Vec<String>,
+    drop_where: Vec<String>,
     /// Empty for all units.
     units: Vec<String>,
     /// More journal fields to keep as attributes.
@@ -57,7 +59,12 @@ impl Journal {
         Ok(Policy {
             stream: settings::stream(Some(client), self.topic.as_deref())?,
             attributes: settings::leading_attributes(client, &self.attributes)?,
-            filter: settings::filter(self.severity_min.as_deref(), &self.leave_out)?,
+            filter: settings::filter(
+                self.severity_min.as_deref(),
+                &self.leave_out,
+                &self.drop,
+                &self.drop_where,
+            )?,
             limits,
         })
     }

@@ -14,8 +14,8 @@ use logdrive::internals::cli::sys::{Condvar, Mutex};
 
 use super::export::Entry;
 use super::{Journal, checkpoint};
+use crate::parser::severity;
 use crate::sidecar::admission::{Attribute, InputKind, Message, Records, Source};
-use crate::sidecar::settings;
 
 const RESTART_DELAY: Duration = Duration::from_secs(5);
 /// How long start-up waits for the initial cursor.
@@ -207,7 +207,7 @@ impl Reader {
             .filter_map(|(field, name)| Some(Attribute::new(name, entry.get(field)?)))
             .collect();
         let message = Message {
-            severity: settings::severity_of_priority(priority.unwrap_or(PRIORITY_INFO)),
+            severity: severity::of_priority(priority.unwrap_or(PRIORITY_INFO)),
             wall_nanos: micros.map_or_else(
                 || self.source.clock.wall_nanos(),
                 |micros| micros.saturating_mul(1_000),

@@ -12,10 +12,10 @@ use logdrive::internals::cli::connection::tls::Files;
 use serde::Deserialize;
 
 use super::security::{Tls, Tokens};
+use crate::parser::time::Zone;
 use crate::sidecar::admission::{Policy, RecordLimits};
 use crate::sidecar::settings;
 use crate::sidecar::settings::Attributes;
-use crate::sidecar::time::Zone;
 
 /// Default connection limit for plain syslog, where an idle connection needs no buffer.
 const SYSLOG_CONNECTIONS: u32 = 8_192;
@@ -78,6 +78,8 @@ pub(crate) struct Listen {
     attributes: Attributes,
     severity_min: Option<String>,
     leave_out: Vec<String>,
+    drop: Vec<String>,
+    drop_where: Vec<String>,
     pub(super) ack: Acknowledge,
     connections_max: Option<NonZeroU32>,
     request_bytes_max: Option<String>,
@@ -233,7 +235,12 @@ impl Listen {
         Ok(Policy {
             stream: settings::stream(Some(client), self.topic.as_deref())?,
             attributes: settings::leading_attributes(client, &self.attributes)?,
-            filter: settings::filter(self.severity_min.as_deref(), &self.leave_out)?,
+            filter: settings::filter(
+                self.severity_min.as_deref(),
+                &self.leave_out,
+                &self.drop,
+                &self.drop_where,
+            )?,
             limits,
         })
     }

@@ -19,8 +19,8 @@ use tokio::time::{sleep, timeout};
 use super::config::Acknowledge;
 use super::security::{ClientCertificates, Tls, Tokens};
 use super::{Listen, ListenerContext, Protocol};
+use crate::parser::time::Zone;
 use crate::sidecar::admission::{Refusal, Source};
-use crate::sidecar::time::Zone;
 
 /// The first bytes of a TLS handshake.
 pub(super) const TLS_RECORD: [u8; 2] = [0x16, 0x03];

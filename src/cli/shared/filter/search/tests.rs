@@ -121,7 +121,7 @@ proptest! {
             let decoder = &mut Decoder::default();
             let mut speller = Search::new("", "", false).unwrap();
             speller.spell(record, decoder);
-            let text = Vec::from_iter(String::from_utf8_lossy(&speller.text).chars());
+            let text = Vec::from_iter(String::from_utf8_lossy(&speller.spellings.text).chars());
 
             let pattern = expression(&text[start.index(text.len())..], &choices);
             let pattern = outer.replace('$', &pattern);

@@ -1,129 +1,23 @@
-//! Turns the bytes of a log file into records. Does no I/O, and allocates nothing per line.
-//!
-//! An unfinished record is not consumed, so the caller passes its bytes again. [`Progress`] holds
-//! the rest of a file's state between calls. The rules for users are in
-//! `docs/sidecar-reference.md`.
-//!
-//! In JSON, `time` and `ts` take precedence over `timestamp` if the line has `msg`, or if they
-//! directly follow a leading `level`. That is how pino, Bunyan, slog, zap and logrus write them.
-//!
-//! With a regex or glob, a line that does not match is appended to the current record, provided
-//! that this record began with a matching line. That also holds if the record is so long that it is
-//! split. If the record has already been shipped, after a timeout or a restart, each of its
-//! remaining lines becomes a separate record. The lines of an uncaught exception are joined even
-//! then, as with `traces`.
+//! Passes the bytes of a log file to the parser. It skips holes, recognizes a container's log, and
+//! says where the records are from.
 
-use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::Duration;
 
-use encoding_rs::Encoding;
-use logdrive::Severity;
-use logdrive::internals::cli::accounting::{Moment, StreamId};
-use logdrive::internals::cli::record::Names;
 use logdrive::internals::cli::record::names::FILE_NAME;
-use memchr::memrchr;
 
-use crate::sidecar::files::Now;
-use crate::sidecar::filter::Filter;
+use crate::parser::emitter::Sink;
+use crate::parser::read_time::Now;
+use crate::parser::{Boundary, Format, Framing, Input, Parser, Progress, containers};
+use crate::sidecar::files::holes::{self, HOLE};
+use crate::sidecar::files::pod;
 use crate::sidecar::kubernetes::PodMetadata;
-use crate::sidecar::time::PreviousTime;
 
-mod access;
-pub(crate) mod burst;
-pub(crate) mod containers;
-pub(crate) mod emitter;
-pub(crate) mod encoding;
-mod exception;
-mod header;
-pub(crate) mod holes;
-mod json;
-mod lines;
-mod logfmt;
-pub(crate) mod multiline;
-mod padding;
-pub(crate) mod pod;
-pub(crate) mod severity;
-mod strftime;
-mod terminal;
-pub(crate) mod timestamp;
-
-use containers::Joiner;
-use emitter::{Counts, Emitter, Raw, RecordMeta, Scratch, Sink};
-use encoding::Charset;
-use lines::Splitter;
-use multiline::{Continuation, Multiline};
-use timestamp::Timestamps;
-
-/// The longest that an unfinished record is held back, as a multiple of `flush_timeout`. It applies
-/// to a record that keeps growing, or whose last line is incomplete.
-const TIMEOUTS_MAX: u32 = 5;
-/// The shortest run of NULs that counts as a hole in a file. Shorter ones occur in UTF-16, and as
-/// string terminators.
-pub(crate) const HOLE: &[u8] = &[0; 4];
-
-/// The parsing options of a `[[tail]]` section.
-#[derive(Clone, Debug)]
-pub(crate) struct Format {
-    pub(crate) stream: StreamId,
-    pub(crate) attributes: Vec<(String, Vec<u8>)>,
-    /// The severity of records that state none.
-    pub(crate) severity: Severity,
-    pub(crate) detects_severity: bool,
-    pub(crate) filter: Filter,
-    pub(crate) records: Multiline,
-    pub(crate) flush_timeout: Duration,
-    pub(crate) encoding: Option<&'static Encoding>,
-    pub(crate) timestamps: Option<Timestamps>,
-    pub(crate) parses_json: bool,
-    /// Whether logfmt lines are parsed too. Other text is then expected, and not counted.
-    pub(crate) parses_logfmt: bool,
-    /// Whether the destination keeps types. If not, JSON values stay as they were written.
-    pub(crate) sends_types: bool,
-    /// Whether the destination must be able to tell the added attributes from a line's own.
-    pub(crate) marks_added: bool,
-    /// What a destination hides, and the cut of a long record must therefore not divide.
-    pub(crate) sensitive: Option<Names>,
-    pub(crate) message_field: Option<String>,
-    pub(crate) level_field: Option<String>,
-    /// Whether to remove escape sequences, and the earlier states of a redrawn line.
-    pub(crate) strips_escapes: bool,
-}
-
-/// What is known of a program's output that comes through a pipe. Such input has no path, and is
-/// never a container log.
-#[derive(Clone, Copy)]
-pub(crate) struct Pipe {
-    /// The value of the attribute `stream`.
-    pub(crate) stream: &'static str,
-    /// The offset of the last line that has begun after a pause of [`burst::PAUSE_MIN`].
-    pub(crate) pause: u64,
-}
-
-/// What follows the bytes of an [`Input`].
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Boundary {
-    /// The file has more bytes. If the parser consumes nothing, the caller retries with a larger
-    /// input.
-    More,
-    /// The file has more bytes, but the input already has its maximum size. The parser must consume
-    /// something, even if that ends a record early.
-    BufferFull,
-    /// The current end of a file that may still grow. With `flush`, an unfinished multiline record
-    /// is emitted now instead of after `flush_timeout`.
-    EndOfFile { flush: bool },
-    /// The end of a rotated file whose successor has unread bytes. A container's unfinished record
-    /// may continue there, so it stays open however old it is.
-    NextFile,
-    /// The end of a file that will not grow. Everything is emitted, even a line without a line
-    /// ending.
-    Final,
-}
+const UTF_8_BOM: &[u8] = "\u{feff}".as_bytes();
 
 /// Unread bytes of one file.
 #[derive(Clone, Copy)]
-pub(crate) struct Input<'a> {
+pub(crate) struct Block<'a> {
     pub(crate) path: &'a Path,
     /// Returns the paths that `path` leads through if it is a symlink. They contain the pod and
     /// container names, so it is called only for container logs.
@@ -136,16 +30,15 @@ pub(crate) struct Input<'a> {
     pub(crate) boundary: Boundary,
     /// NULs from this offset on are text, because no power failure can have left them.
     pub(crate) holes_until: u64,
-    pub(crate) pipe: Option<Pipe>,
 }
 
-impl Input<'_> {
-    /// Returns the input without its first `bytes`.
+impl<'a> Block<'a> {
+    /// Returns the block without its first `bytes`.
     pub(crate) fn after(self, bytes: usize) -> Self {
         Self { offset: self.offset + bytes as u64, bytes: &self.bytes[bytes..], ..self }
     }
 
-    /// Returns the length of the hole with which the input begins. A power failure leaves one, and
+    /// Returns the length of the hole with which the block begins. A power failure leaves one, and
     /// so does a writer without O_APPEND at the start of its file, when that is truncated.
     fn leading_hole_bytes(&self) -> usize {
         let nuls = || self.bytes.iter().take_while(|byte| **byte == 0).count();
@@ -156,108 +49,45 @@ impl Input<'_> {
             return 0;
         }
 
-        // The next input must still begin with a hole, however few NULs follow.
+        // The next block must still begin with a hole, however few NULs follow.
         let nuls = nuls();
         let may_go_on = nuls == self.bytes.len() && self.boundary != Boundary::Final;
         if may_go_on { nuls - HOLE.len() } else { nuls }
     }
+
+    /// Returns the attributes of the container whose log this is.
+    fn resource(&self, links: &'a [PathBuf], format: &Format) -> Vec<(&'a str, &'a str)> {
+        let is_taken = |name: &str| {
+            name == FILE_NAME || format.attributes.iter().any(|(taken, _)| taken == name)
+        };
+
+        let mut resource: Vec<(&str, &str)> = pod::attributes(self.path, links);
+        for (name, value) in self.pod.iter().flat_map(|pod| &pod.attributes) {
+            if !is_taken(name) {
+                resource.push((name, value));
+            }
+        }
+        resource
+    }
 }
 
-/// What the parser remembers about a file between reads.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Progress {
-    streams: [OpenRecord; 2],
-    /// When to parse again even if the file has not changed.
-    pub(crate) deadline: Option<Moment>,
-    /// Whether the file ends with complete container log entries that were held back because their
-    /// record is unfinished. After a rotation, the record may continue in the new file.
-    pub(crate) may_continue: bool,
-    /// The time of the last record. The caller preserves it while the file is idle and across
-    /// rotations.
-    pub(crate) previous: Option<PreviousTime>,
+/// Parses any number of files.
+pub(crate) struct FileParser {
+    pub(crate) lines: Parser,
     /// The offset of the last hole that was skipped, until the caller takes it.
     pub(crate) hole: Option<u64>,
+    scratch: Vec<u8>,
 }
 
-impl Progress {
-    /// Returns whether no record is unfinished, so that this state can be discarded, except for the
-    /// timestamp in `previous`.
-    pub(crate) fn is_idle(&self) -> bool {
-        let has_parts = self.streams.iter().any(|open| open.parts > 0);
-        self.deadline.is_none() && !self.may_continue && !has_parts
-    }
-}
-
-#[derive(Clone, Debug, Default)]
-struct OpenRecord {
-    /// The number of parts of this record that were already emitted, if it is too long for one.
-    parts: u32,
-    /// If the unread text begins inside a record, which further lines may join that record.
-    continuation: Option<Continuation>,
-    meta: RecordMeta,
-    seen: Option<Seen>,
-}
-
-/// What is known of an unfinished record. Its flush timeout is computed from this.
-#[derive(Clone, Debug)]
-struct Seen {
-    /// The record's byte range in the file.
-    span: Range<u64>,
-    /// When it was first seen.
-    opened: Moment,
-    /// When it last grew.
-    grew: Moment,
-}
-
-impl OpenRecord {
-    /// Notes that the unfinished record now covers the file range `span`, and returns when it must
-    /// be emitted: `timeout` after it last grew, but at most `TIMEOUTS_MAX` timeouts after it was
-    /// first seen. With `is_mid_line`, only the latter applies.
-    fn due(
-        &mut self,
-        span: Range<u64>,
-        is_mid_line: bool,
-        timeout: Duration,
-        now: Moment,
-    ) -> Moment {
-        let (opened, grew) = match self.seen.take() {
-            Some(seen) if seen.span == span => (seen.opened, seen.grew),
-            Some(seen) if seen.span.start == span.start => (seen.opened, now),
-            _ => (now, now),
-        };
-        self.seen = Some(Seen { span, opened, grew });
-
-        let latest = opened.after(timeout * TIMEOUTS_MAX);
-        if is_mid_line { latest } else { latest.min(grew.after(timeout)) }
-    }
-}
-
-/// Parses any number of files, reusing its buffers.
-#[derive(Debug, Default)]
-pub(crate) struct Parser {
-    record_bytes_max: usize,
-    decoded: Vec<u8>,
-    clean: Vec<u8>,
-    joiner: Joiner,
-    scratch: Scratch,
-    pub(crate) counts: Counts,
-}
-
-impl Parser {
+impl FileParser {
     pub(crate) fn new(record_bytes_max: usize) -> Self {
-        Self { record_bytes_max, ..Self::default() }
+        Self { lines: Parser::new(record_bytes_max), hole: None, scratch: Vec::new() }
     }
 
-    /// Returns the largest input that the parser needs to make progress, in bytes. It has room for
-    /// a record of the maximum size and the next line, even in UTF-16.
-    pub(crate) fn input_bytes_max(&self) -> usize {
-        (4 * self.record_bytes_max + 64).max(256 << 10)
-    }
-
-    /// Emits the complete records of `input` until `sink` is full. Returns the bytes consumed.
+    /// Emits the complete records of `block` until `sink` is full. Returns the bytes consumed.
     pub(crate) fn parse(
         &mut self,
-        input: Input<'_>,
+        block: Block<'_>,
         format: &Format,
         progress: &mut Progress,
         sink: &mut dyn Sink,
@@ -265,9 +95,9 @@ impl Parser {
     ) -> usize {
         // The lines that a power failure has turned into a hole end the record before them.
         let mut consumed = 0;
-        while let Some(length) = holes::find(input.after(consumed), format) {
-            let bytes = &input.bytes[consumed..consumed + length];
-            let before = Input { bytes, boundary: Boundary::Final, ..input.after(consumed) };
+        while let Some(length) = holes::find(block.after(consumed), format) {
+            let bytes = &block.bytes[consumed..consumed + length];
+            let before = Block { bytes, boundary: Boundary::Final, ..block.after(consumed) };
             let parsed = self.parse_lines(before, format, progress, sink, now);
             consumed += parsed;
             if parsed < length || sink.is_full() {
@@ -275,257 +105,56 @@ impl Parser {
             }
         }
 
-        consumed + self.parse_lines(input.after(consumed), format, progress, sink, now)
+        consumed + self.parse_lines(block.after(consumed), format, progress, sink, now)
     }
 
-    /// Does that for an `input` that has no hole, except at its start.
+    /// Does that for a `block` that has no hole, except at its start.
     fn parse_lines(
         &mut self,
-        input: Input<'_>,
+        block: Block<'_>,
         format: &Format,
         progress: &mut Progress,
         sink: &mut dyn Sink,
         now: Now,
     ) -> usize {
-        let mut charset = Charset::detect(input.prefix, input.bytes, format.encoding);
-        if charset.uses_cr && format.strips_escapes {
-            charset.uses_cr = !terminal::starts_with_progress(input.prefix);
+        let charset = format.charset(block.prefix, block.bytes);
+        let nuls = block.leading_hole_bytes();
+        if nuls > 0 && block.offset < block.holes_until && block.bytes.starts_with(HOLE) {
+            self.hole = Some(block.offset);
         }
+        let skipped = nuls - nuls % charset.unit_bytes();
+        let block = block.after(skipped);
 
-        let nuls = input.leading_hole_bytes();
-        let bom = if input.offset == 0 { charset.bom_bytes.min(input.bytes.len()) } else { 0 };
-        let skipped = bom.max(nuls - nuls % charset.unit_bytes());
-        if nuls > 0 && input.offset < input.holes_until && input.bytes.starts_with(HOLE) {
-            progress.hole = Some(input.offset);
-        }
+        let text = block.bytes.strip_prefix(UTF_8_BOM).unwrap_or(block.bytes);
+        let links = self.is_container_log(block, text).then(block.links);
+        let resource = links.as_ref().map(|links| block.resource(links, format));
 
-        let input = input.after(skipped);
-        let pause = input.pipe.map(|pipe| {
-            let before = &input.bytes[..pipe.pause.saturating_sub(input.offset) as usize];
-            charset.decode(before, false, &mut self.decoded).len()
-        });
-        let text =
-            charset.decode(input.bytes, input.boundary == Boundary::Final, &mut self.decoded);
+        // The first entry of a container's log must not be taken for a long line of text.
+        let can_wait = !matches!(block.boundary, Boundary::Final | Boundary::BufferFull);
+        let awaits_entry = resource.is_none() && can_wait && containers::is_unfinished(text);
 
-        let is_expected = || pod::is_container_path(input.path);
-        let is_file = input.pipe.is_none();
-        let is_container = is_file
-            && (self.joiner.recognizes(text, is_expected)
-                || (self.joiner.recognizes(input.prefix, is_expected) && text.contains(&b'\n')));
-        let links = if is_container { Some((input.links)()) } else { None };
-
-        let path = input.path.to_string_lossy();
-        let fixed = format.attributes.iter().map(|(name, value)| (name.as_str(), value.as_slice()));
-        let emitter = Emitter {
-            format,
-            common: is_file
-                .then_some((FILE_NAME, path.as_bytes()))
-                .into_iter()
-                .chain(fixed)
-                .collect(),
-            is_pipe: !is_file,
-            is_excluded: input.pod.is_some_and(|pod| pod.is_excluded),
-            bytes_max: self.record_bytes_max,
-            now: now.wall,
-            previous: progress.previous,
-            lookahead: text,
-            // A pipe has its own parser, which keeps the JSON names from one read to the next.
-            scratch: if is_file { self.scratch.reset() } else { &mut self.scratch },
-            counts: &mut self.counts,
-            sink,
+        let path = block.path.to_string_lossy();
+        let input = Input {
+            bytes: if awaits_entry { &[] } else { block.bytes },
+            offset: block.offset,
+            charset,
+            framing: resource
+                .as_ref()
+                .map_or(Framing::Bare, |it| Framing::Entries { resource: it }),
+            boundary: block.boundary,
+            origin: Some((FILE_NAME, path.as_bytes())),
+            is_excluded: block.pod.is_some_and(|pod| pod.is_excluded),
         };
 
-        progress.deadline = None;
-        progress.may_continue = false;
-        let splitter = Splitter {
-            records: &format.records,
-            bytes_max: self.record_bytes_max,
-            sensitive: format.sensitive.as_ref(),
-            cleans: format.strips_escapes && terminal::has_controls(text),
-            clean: &mut self.clean,
-            pause: pause.filter(|_| matches!(format.records, Multiline::Traces)),
-        };
-        let mut pass = Pass { input, text, charset, splitter, emitter, progress, now: now.moment };
-        let can_wait = is_file && !matches!(input.boundary, Boundary::Final | Boundary::BufferFull);
-        let consumed = match &links {
-            Some(links) => pass.container(&mut self.joiner, links),
-            None if can_wait && containers::is_unfinished(text) => 0,
-            None => pass.plain(),
-        };
-
-        pass.progress.previous = pass.emitter.previous;
-        skipped + charset.encoded_length(input.bytes, &text[..consumed])
-    }
-}
-
-/// The state of one call of [`Parser::parse`]. The methods that emit records return the number of
-/// bytes of `text` that they consumed.
-struct Pass<'a> {
-    input: Input<'a>,
-    text: &'a [u8],
-    charset: Charset,
-    splitter: Splitter<'a>,
-    emitter: Emitter<'a>,
-    progress: &'a mut Progress,
-    now: Moment,
-}
-
-impl<'a> Pass<'a> {
-    fn plain(&mut self) -> usize {
-        let text = self.text;
-        let mut consumed = self.split(0..text.len(), self.input.boundary == Boundary::Final);
-        if !self.has_caught_up() {
-            return consumed;
-        }
-
-        // Complete lines time out. An unterminated one waits for its end.
-        if let Some(last) = memrchr(b'\n', &text[consumed..]) {
-            let lines = consumed..consumed + last + 1;
-            let is_mid_line = matches!(text[lines.end..], [b' ' | b'\t', ..]);
-            if !self.is_text_due(lines.clone(), is_mid_line) {
-                return consumed;
-            }
-            consumed += self.split(lines, true);
-        }
-
-        // But a progress bar may never end.
-        let is_redrawn = self.splitter.cleans && text[consumed..].contains(&b'\r');
-        if is_redrawn && self.input.pipe.is_some() && self.is_text_due(consumed..text.len(), true) {
-            consumed += self.split(consumed..text.len(), true);
-        }
-        consumed
+        self.lines.change_input();
+        skipped + self.lines.parse(input, format, progress, sink, now)
     }
 
-    fn is_text_due(&mut self, span: Range<usize>, is_mid_line: bool) -> bool {
-        let before = self.charset.encoded_length(self.input.bytes, &self.text[..span.start]);
-        let start = self.input.offset + before as u64;
-        self.is_due(0, start..start + span.len() as u64, is_mid_line)
-    }
-
-    fn has_caught_up(&self) -> bool {
-        matches!(self.input.boundary, Boundary::EndOfFile { .. }) && !self.emitter.sink.is_full()
-    }
-
-    fn split(&mut self, span: Range<usize>, flush: bool) -> usize {
-        let OpenRecord { parts, continuation, meta, .. } = &mut self.progress.streams[0];
-        // The reader of a pipe knows the stream and the time, as a container runtime does.
-        let stream = self.input.pipe.map(|pipe| pipe.stream);
-        let time = stream.map(|_| self.emitter.now);
-
-        self.splitter.split(self.text, span, flush, parts, continuation, |text, whole, part| {
-            self.emitter.emit(Raw { text, whole, part, time, stream, labels: None }, meta);
-            !self.emitter.sink.is_full()
-        })
-    }
-
-    fn is_due(&mut self, stream: usize, span: Range<u64>, is_mid_line: bool) -> bool {
-        if self.input.boundary == (Boundary::EndOfFile { flush: true }) && !is_mid_line {
-            return true;
-        }
-
-        let timeout = self.emitter.format.flush_timeout;
-        let due = self.progress.streams[stream].due(span, is_mid_line, timeout, self.now);
-        if due <= self.now {
-            return true;
-        }
-
-        self.progress.deadline = Some(self.progress.deadline.map_or(due, |other| other.min(due)));
-        false
-    }
-
-    fn container(&mut self, joiner: &mut Joiner, links: &'a [PathBuf]) -> usize {
-        self.emitter.lookahead = &[];
-        let mut resource: Vec<(&str, &str)> = pod::attributes(self.input.path, links);
-        for (name, value) in self.input.pod.iter().flat_map(|pod| &pod.attributes) {
-            if self.emitter.common.iter().all(|(configured, _)| configured != name) {
-                resource.push((name, value));
-            }
-        }
-        self.emitter.add_resource(&resource);
-
-        let resumed = self.progress.streams.each_ref().map(|open| open.continuation);
-        let is_last = self.input.boundary == Boundary::Final;
-        joiner.join(self.text, self.emitter.format, resumed, is_last);
-        self.close_records(joiner);
-
-        let mut released = 0;
-        let mut consumed = 0;
-        while !self.emitter.sink.is_full()
-            && let Some((emittable, end)) = joiner.emittable(released)
-        {
-            for record in emittable {
-                self.emit_joined(record, joiner.text(record));
-            }
-            released += emittable.len();
-            consumed = end;
-        }
-
-        let is_at_end =
-            matches!(self.input.boundary, Boundary::EndOfFile { .. } | Boundary::NextFile);
-        self.progress.may_continue =
-            is_at_end && !self.emitter.sink.is_full() && self.text[consumed..].ends_with(b"\n");
-        consumed
-    }
-
-    /// Marks the unfinished records in `joiner` as complete if they cannot wait for more entries:
-    /// their flush timeout has passed, the file has ended for good, or they block a full buffer.
-    fn close_records(&mut self, joiner: &mut Joiner) {
-        for index in 0..joiner.records.len() {
-            let record = &joiner.records[index];
-            if !record.is_open {
-                joiner.records[index].is_cut = false;
-                continue;
-            }
-
-            let is_partial = record.envelope.is_partial;
-            let is_cut = self.input.boundary == Boundary::BufferFull;
-            joiner.records[index].is_open = match self.input.boundary {
-                Boundary::More | Boundary::NextFile => true,
-                Boundary::BufferFull => joiner.emittable(0).is_some(),
-                Boundary::EndOfFile { .. } => {
-                    let offset = |at: usize| self.input.offset + at as u64;
-                    let span = offset(record.span.start)..offset(record.span.end);
-                    !self.is_due(record.envelope.stream, span, is_partial)
-                }
-                Boundary::Final => false,
-            };
-            joiner.records[index].is_cut = is_cut;
-        }
-    }
-
-    fn emit_joined(&mut self, record: &containers::Joined, text: &[u8]) {
-        let envelope = &record.envelope;
-        let open = &mut self.progress.streams[envelope.stream];
-        let continues = envelope.is_partial && self.input.boundary != Boundary::Final;
-        let mut rest = if continues { text } else { self.splitter.records.trim(text) };
-        let is_split = continues || open.parts > 0 || rest.len() > self.splitter.bytes_max;
-
-        loop {
-            let whole = rest;
-            let length = self.splitter.first_part_bytes(whole);
-            rest = &whole[length..];
-            if is_split {
-                open.parts = open.parts.saturating_add(1);
-            }
-
-            let raw = Raw {
-                text: &whole[..length],
-                whole,
-                part: open.parts,
-                time: envelope.time,
-                stream: Some(containers::STREAMS[envelope.stream]),
-                labels: record.labels(self.text),
-            };
-            self.emitter.emit(raw, &mut open.meta);
-            if rest.is_empty() {
-                break;
-            }
-        }
-
-        open.continuation = (continues || record.is_cut).then_some(record.continuation);
-        if !continues {
-            open.parts = 0;
-        }
+    fn is_container_log(&mut self, block: Block<'_>, text: &[u8]) -> bool {
+        let is_expected = || pod::is_container_path(block.path);
+        containers::is_log(text, is_expected, &mut self.scratch)
+            || containers::is_log(block.prefix, is_expected, &mut self.scratch)
+                && text.contains(&b'\n')
     }
 }
 

@@ -133,7 +133,7 @@ impl Rig {
         self.control = Arc::default();
         self.control.pods.set_node(self.node);
         self.control.set_rules(rules_of(&self.section.replace('~', logs.to_str().unwrap())));
-        let reader = Reader::new(Parser::new(4096), Handles::new(Budget::new(self.files_max)));
+        let reader = Reader::new(FileParser::new(4096), Handles::new(Budget::new(self.files_max)));
         self.tailer = Some(Tailer::new(
             self.control.clone(),
             Table::new(decoded),

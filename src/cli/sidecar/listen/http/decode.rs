@@ -7,8 +7,8 @@ use serde::de::{SeqAccess, Visitor};
 use serde_json::value::RawValue;
 
 use super::response::Failure;
+use crate::parser::severity;
 use crate::sidecar::admission::{Message, Records, Source};
-use crate::sidecar::files::severity_of;
 use crate::sidecar::listen::otlp;
 
 /// The most records of a request, or of one section of an OTLP request.
@@ -54,7 +54,7 @@ fn texts<'a>(
     let wall_nanos = source.clock.wall_nanos();
     let mut encoder = Encoder::new(source);
     for text in texts {
-        let severity = severity_of(text);
+        let severity = severity::of_message(text);
         encoder.add(&Message { severity, wall_nanos, attributes: &[], fields: &[], text })?;
     }
     Ok(encoder.records)

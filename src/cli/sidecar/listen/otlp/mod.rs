@@ -20,8 +20,8 @@ use value::{Value as AnyValue, nest};
 use wire::Field;
 pub(crate) use wire::Malformed;
 
+use crate::parser::severity;
 use crate::sidecar::admission::{Attribute, Message, Model};
-use crate::sidecar::files::severity_of;
 
 /// A request is decoded in sections of about this size, which bounds the memory for its records.
 pub(crate) const SECTION_BYTES: usize = 4 << 20;
@@ -98,7 +98,7 @@ impl<'a> Decoder<'a> {
             let text = AnyValue::parse(record.body.unwrap_or_default())?.to_text()?;
             emit(&Message {
                 severity: severity(record.severity_number, record.severity_text)
-                    .unwrap_or_else(|| severity_of(&text)),
+                    .unwrap_or_else(|| severity::of_message(&text)),
                 wall_nanos: record.nanos().unwrap_or(context.now),
                 attributes: &[],
                 fields: &[resource.fields(), scope.fields(), self.own.fields()],

@@ -11,8 +11,8 @@ use jiff::tz::TimeZone;
 use logdrive::internals::cli::record::names::SYSLOG_HEADER;
 use logdrive::internals::cli::time::zone;
 
+use crate::parser::time::{PreviousTime, RawTimestamp, SECOND, Zone, skip_spaces};
 use crate::sidecar::admission::Attribute;
-use crate::sidecar::time::{PreviousTime, RawTimestamp, SECOND, Zone, skip_spaces};
 
 const FACILITIES: [&str; 24] = [
     "kern", "user", "mail", "daemon", "auth", "syslog", "lpr", "news", "uucp", "cron", "authpriv",

@@ -19,10 +19,9 @@ use logdrive::internals::cli::record::names::HOST_NAME;
 pub(super) use stream::serve;
 
 use super::listener::Listener;
+use crate::parser::severity;
+use crate::parser::time::PreviousTime;
 use crate::sidecar::admission::{Attribute, Message, Records};
-use crate::sidecar::files::severity_of;
-use crate::sidecar::settings;
-use crate::sidecar::time::PreviousTime;
 
 /// Turns the frames of one sender into records.
 struct Encoder<'a> {
@@ -107,7 +106,7 @@ impl<'a> Encoder<'a> {
 
             let mut parsed = header::parse(text, self.peer.is_none());
             self.severity =
-                parsed.priority.map_or_else(|| severity_of(text), settings::severity_of_priority);
+                parsed.priority.map_or_else(|| severity::of_message(text), severity::of_priority);
             self.wall_nanos =
                 self.time_of(&mut parsed).unwrap_or_else(|| source.clock.wall_nanos());
             self.next_part = (!frame.is_last).then_some(1);

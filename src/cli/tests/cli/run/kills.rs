@@ -149,3 +149,14 @@ fn a_kill_while_it_waits_for_the_server_after_the_program_leaves_no_doubt() {
     assert!(messages.len() == 2 && messages[0] == "last", "{messages:?}");
     assert_eq!(host.verdict(), "complete");
 }
+
+#[test]
+fn a_run_that_is_killed_as_its_program_starts_leaves_a_trace() {
+    let host = Host::new();
+    host.run(&[], "kill -9 $PPID");
+    host.run(&[], "true");
+
+    let records = host.records();
+    let outcomes = Vec::from_iter(records.iter().map(|record| field(record, "logdrive_exit")));
+    assert!(outcomes.contains(&"failure"), "{records:?}");
+}

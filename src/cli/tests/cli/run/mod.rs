@@ -3,6 +3,7 @@
 #![cfg(target_os = "linux")]
 
 mod console;
+mod filters;
 mod kills;
 mod records;
 mod service;

@@ -54,10 +54,23 @@ fn the_console_gets_every_byte_at_once_and_in_order() {
 }
 
 #[test]
-fn a_large_last_write_that_does_not_wait_reaches_a_file() {
+fn a_large_last_write_of_node_js_reaches_a_file() {
     // Node.js writes like this before `process.exit`.
     let write = "dd if=/dev/zero bs=400000 count=1 oflag=nonblock status=none";
-    assert_same(&Host::new(), &format!("$W {write} >out; wc -c <out"));
+    let node = format!("echo 'exec {write}' >node; chmod +x node");
+    assert_same(&Host::new(), &format!("{node}; $W ./node >out; wc -c <out"));
+}
+
+#[test]
+fn another_program_gets_a_pipe_of_the_default_size() {
+    let host = Host::new();
+    // 1032 is F_GETPIPE_SZ.
+    let size = "perl -e 'print fcntl(STDOUT, 1032, 0)'";
+    let script = format!("$LOGDRIVE run -- {size} >out; cat out; echo; {size} | cat");
+
+    let output = host.command("sh").args(["-c", &script]).output().unwrap();
+    let (wrapped, plain) = text(&output.stdout).split_once('\n').unwrap();
+    assert!(plain.parse::<u32>().is_ok() && wrapped == plain, "{wrapped} and {plain}");
 }
 
 #[test]

@@ -4,12 +4,14 @@ use logdrive::internals::cli::record::{Record, Structured, Value};
 use logdrive::internals::cli::time::{UtcNanos, parse_rfc3339};
 use proptest::prelude::*;
 
+use logdrive::Severity;
+use logdrive::internals::cli::accounting::Moment;
+use std::time::Duration;
+
 use super::*;
+use crate::parser::emitter::Counts;
 use crate::sidecar::files::tests::rules_of;
 
-mod captures;
-mod exceptions;
-mod pipes;
 mod programs;
 mod severities;
 mod times;
@@ -53,7 +55,7 @@ impl Sink for Collected {
 
 /// A growing file.
 struct Feed {
-    parser: Parser,
+    parser: FileParser,
     format: Format,
     progress: Progress,
     bytes: Vec<u8>,
@@ -71,7 +73,7 @@ impl Feed {
         let format = rules_of(&format!("path = '/a'\n{records}\n{options}")).remove(0).format;
         let (progress, bytes, offset, out) = Default::default();
         Self {
-            parser: Parser::new(bytes_max),
+            parser: FileParser::new(bytes_max),
             format,
             progress,
             bytes,
@@ -85,7 +87,7 @@ impl Feed {
     fn add(&mut self, bytes: impl AsRef<[u8]>, boundary: Boundary, second: u64) -> &[String] {
         self.bytes.extend(bytes.as_ref());
         let (path, bytes) = (Path::new(self.path), &self.bytes[self.offset..]);
-        let input = Input {
+        let input = Block {
             path,
             links: &Default::default,
             pod: None,
@@ -94,7 +96,6 @@ impl Feed {
             bytes,
             boundary,
             holes_until: u64::MAX,
-            pipe: None,
         };
         let now = Now { moment: Moment(0).after(Duration::from_secs(second)), wall: self.wall };
         self.offset +=
@@ -179,6 +180,8 @@ fn each_stack_trace_is_one_error_record() {
         assert_eq!(out.details[1].split(' ').next(), Some("ERROR"), "{trace}");
         let wrapped: String =
             text.lines().map(|line| cri(&[&format!("stderr F {line}")])).collect();
+        // In the same burst, that line could be more of the exception's message.
+        let wrapped = wrapped.replace("09Z stderr F plain text", "10Z stderr F plain text");
         assert_eq!(Feed::new(TRACES, 9999).add(wrapped, Boundary::Final, 0), out.texts);
     }
 }
@@ -354,7 +357,7 @@ fn json_lines_become_typed_fields_and_other_lines_stay_text() {
     assert_eq!(texts, ["a\nb", "{\"a\":1,", "{\"level\":\"odd\"}"]);
     let first = r#"WARN 1700000000 n=Double(1.5) s=7 o=Map({"k":[1]}) _file=x _logdrive.loss=y"#;
     assert_eq!(feed.out.details, [first, "INFO 0", "INFO 0 level=odd"]);
-    assert_eq!(feed.parser.counts, Counts { emitted: 3, filtered: 0, unparsed: 1 });
+    assert_eq!(feed.parser.lines.counts, Counts { emitted: 3, filtered: 0, unparsed: 1 });
 }
 
 #[test]
@@ -366,7 +369,7 @@ fn auto_reads_json_and_logfmt_and_expects_other_text() {
     assert_eq!(feed.add(text, AT_END, 0), ["stock \"low\"\n", "b", "lvl=eror took=5ms ", "plain"]);
     let first = "WARN 1700000000 a.b=x=y n= _file=2";
     assert_eq!(feed.out.details, [first, "INFO 0 n=Signed(1)", "ERROR 0 took=5ms", "INFO 0"]);
-    assert_eq!(feed.parser.counts.unparsed, 0);
+    assert_eq!(feed.parser.lines.counts.unparsed, 0);
     assert_eq!(parse("parse = 'json'", 999, pairs).texts, [pairs]);
 }
 

@@ -1,6 +1,7 @@
 //! Which severity a record gets.
 
 use super::*;
+use crate::parser::severity;
 
 fn severity_of(line: &str) -> &'static str {
     let [text, json] = ["", "parse = 'json'"].map(|it| parse(it, 999, line).severities[0]);

@@ -11,7 +11,7 @@ fn time_of(format: &str, line: &str) -> Option<u64> {
     let mut feed = Feed::new(&format!("timestamp = '{format}'\n{BERLIN}"), 999);
     feed.wall = nanos(NOW);
     feed.add(line, Boundary::Final, 0);
-    assert_eq!(feed.parser.counts.unparsed, u64::from(feed.out.times[0].is_none()), "{line}");
+    assert_eq!(feed.parser.lines.counts.unparsed, u64::from(feed.out.times[0].is_none()), "{line}");
     feed.out.times[0]
 }
 
@@ -119,7 +119,7 @@ fn a_json_time_that_is_not_used_is_counted_and_stays_an_attribute() {
     let mut feed = Feed::new("parse = 'json'", 999);
     feed.add("{\"time\":\"soon\"}\n{\"t\":1}\n", AT_END, 0);
     assert_eq!(feed.out.details, ["INFO 0 time=soon", "INFO 0 t=Signed(1)"]);
-    assert_eq!(feed.parser.counts.unparsed, 1);
+    assert_eq!(feed.parser.lines.counts.unparsed, 1);
 }
 
 #[test]
