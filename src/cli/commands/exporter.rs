@@ -16,7 +16,6 @@ use logdrive::internals::cli::sys::file::create_private_directory;
 use logdrive::internals::cli::util::sort;
 
 use crate::shared::figures::Figures;
-use crate::shared::metrics::Kind::Gauge;
 use crate::shared::metrics::{Format, Page, Sample};
 use crate::shared::processes::{Ended, Process, Processes, RootId, State};
 use crate::shared::prometheus::Series;
@@ -41,6 +40,8 @@ const TEXTFILE_INTERVAL: Duration = Duration::from_secs(10);
 /// own processes; root sees those of all users and containers.
 ///
 /// Without --listen or --textfile, prints the metrics once.
+///
+/// See docs/monitoring.md.
 #[derive(clap::Args)]
 #[command(after_help = "Example:
   logdrive metrics --listen 127.0.0.1:9598")]
@@ -151,16 +152,14 @@ fn add_sites(page: &mut Page, by_name: &BTreeMap<&str, Vec<&Process>>) {
             value: value(site) as f64,
         })
     };
-    let help = "Records of the busiest call sites of the running processes.";
-    page.add("site_records", Gauge, help, samples(|site| site.records));
-    page.add("site_bytes", Gauge, "Their size before compression.", samples(|site| site.bytes));
+    page.add("site_records", samples(|site| site.records));
+    page.add("site_bytes", samples(|site| site.bytes));
 
     let suppressed = by_name.iter().map(|(name, processes)| Sample {
         labels: vec![("name", *name)],
         value: processes::suppressed(processes.iter().copied()) as f64,
     });
-    let help = "Log calls that site.rate_max has suppressed in the running processes.";
-    page.add("suppressed_records", Gauge, help, suppressed);
+    page.add("suppressed_records", suppressed);
 }
 
 /// Says which names are destinations of one client, so that a sum can count its records once.
@@ -169,8 +168,7 @@ fn add_clients(page: &mut Page, clients: BTreeMap<String, String>) {
         labels: vec![("name", name), ("client", client)],
         value: 1.0,
     });
-    let help = "1 for each name that is one of several destinations of a client.";
-    page.add("destination_of", Gauge, help, samples);
+    page.add("destination_of", samples);
     page.clients = clients;
 }
 
@@ -264,20 +262,14 @@ impl Exporter {
                 value: processes.iter().filter(|one| one.state == state).count() as f64,
             })
         });
-        page.add(
-            "processes",
-            Gauge,
-            "Running processes, and exited ones that left a spool.",
-            counts,
-        );
+        page.add("processes", counts);
 
         let left = by_name.iter().map(|(name, processes)| {
             let left = processes.iter().filter(|one| one.state == State::Orphaned);
             let value = left.map(|one| one.waiting.records).sum::<u64>() as f64;
             Sample { labels: vec![("name", *name)], value }
         });
-        let help = "Waiting records in orphaned spools.";
-        page.add("left_records", Gauge, help, left);
+        page.add("left_records", left);
 
         add_sites(&mut page, &by_name);
         add_clients(&mut page, self.clients(&processes, &exiting));

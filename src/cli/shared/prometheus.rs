@@ -45,88 +45,38 @@ enum Fold {
 /// A metric whose value is read from a `T`.
 struct Metric<T> {
     name: &'static str,
-    help: &'static str,
     value: fn(&T) -> f64,
 }
 
 const COUNTERS: &[Metric<Figures>] = &[
-    Metric {
-        name: "records_accepted_total",
-        help: "Records accepted.",
-        value: |it| it.accepted as f64,
-    },
-    Metric {
-        name: "records_delivered_total",
-        help: "Records acknowledged by the destination.",
-        value: |it| it.delivered_total() as f64,
-    },
-    Metric {
-        name: "records_unconfirmed_total",
-        help: "Records sent to a destination that does not acknowledge.",
-        value: |it| it.unconfirmed as f64,
-    },
-    Metric {
-        name: "records_damaged_total",
-        help: "Records lost to corruption in the spool.",
-        value: |it| it.damaged as f64,
-    },
-    Metric {
-        name: "records_flattened_total",
-        help: "Records that an index has stored with attributes in the string attributes_json.",
-        value: |it| it.flattened as f64,
-    },
-    Metric {
-        name: "records_redacted_total",
-        help: "Records in which a value was masked.",
-        value: |it| it.redacted as f64,
-    },
-    Metric { name: "sent_bytes_total", help: "Bytes sent.", value: |it| it.bytes_wire as f64 },
-    Metric { name: "retries_total", help: "Batch retries.", value: |it| it.retries as f64 },
-    Metric {
-        name: "spool_errors_total",
-        help: "Failed spool writes.",
-        value: |it| it.spool_errors as f64,
-    },
+    Metric { name: "records_accepted_total", value: |it| it.accepted as f64 },
+    Metric { name: "records_delivered_total", value: |it| it.delivered_total() as f64 },
+    Metric { name: "records_unconfirmed_total", value: |it| it.unconfirmed as f64 },
+    Metric { name: "records_damaged_total", value: |it| it.damaged as f64 },
+    Metric { name: "records_flattened_total", value: |it| it.flattened as f64 },
+    Metric { name: "records_redacted_total", value: |it| it.redacted as f64 },
+    Metric { name: "sent_bytes_total", value: |it| it.bytes_wire as f64 },
+    Metric { name: "retries_total", value: |it| it.retries as f64 },
+    Metric { name: "spool_errors_total", value: |it| it.spool_errors as f64 },
 ];
 
 /// The gauges that are summed over the clients of a series.
 const SUMMED_GAUGES: &[Metric<Figures>] = &[
-    Metric {
-        name: "spool_records",
-        help: "Unacknowledged records in the spool.",
-        value: |it| it.stored as f64,
-    },
-    Metric {
-        name: "spool_bytes",
-        help: "Unacknowledged bytes in the spool.",
-        value: |it| it.stored_bytes as f64,
-    },
+    Metric { name: "spool_records", value: |it| it.stored as f64 },
+    Metric { name: "spool_bytes", value: |it| it.stored_bytes as f64 },
 ];
 
 /// The gauges of which a series shows the largest.
 const LARGEST_GAUGES: &[Metric<Figures>] = &[
     // Processes with the same name share one quota.
-    Metric {
-        name: "spool_limit_bytes",
-        help: "Size limit of the spool.",
-        value: |it| it.spool_bytes_max as f64,
-    },
-    Metric {
-        name: "spool_in_memory",
-        help: "Whether the spool has fallen back to memory after a disk error.",
-        value: |it| f64::from(it.spool_memory_mode),
-    },
-    Metric {
-        name: "arena_used_ratio",
-        help: "Fraction of ring memory in use.",
-        value: |it| it.arena_used_percent as f64 / 100.0,
-    },
+    Metric { name: "spool_limit_bytes", value: |it| it.spool_bytes_max as f64 },
+    Metric { name: "spool_in_memory", value: |it| f64::from(it.spool_memory_mode) },
+    Metric { name: "arena_used_ratio", value: |it| it.arena_used_percent as f64 / 100.0 },
 ];
 
 /// A counter with the label `reason`.
 struct ByReason {
     name: &'static str,
-    help: &'static str,
     reasons: fn() -> Vec<&'static str>,
     counts: fn(&Figures) -> Vec<(&str, u64)>,
 }
@@ -134,13 +84,11 @@ struct ByReason {
 const BY_REASON: &[ByReason] = &[
     ByReason {
         name: "records_refused_total",
-        help: "Records, requests or connections refused.",
         reasons: || source::Refusal::ALL.map(source::Refusal::name).to_vec(),
         counts: |it| it.refused.iter().map(|(reason, count)| (reason.as_str(), *count)).collect(),
     },
     ByReason {
         name: "records_dropped_total",
-        help: "Lost records that were dropped, or that earlier runs had left.",
         reasons: || {
             let own = DropReason::ALL.into_iter().map(DropReason::name);
             own.chain([Scope::EarlierRun.name()]).collect()
@@ -151,21 +99,9 @@ const BY_REASON: &[ByReason] = &[
 
 /// The counters that a client has for each server.
 const OF_RECEIVERS: &[Metric<ServerFigures>] = &[
-    Metric {
-        name: "receiver_records_total",
-        help: "Records acknowledged by the receiver.",
-        value: |it| it.records as f64,
-    },
-    Metric {
-        name: "receiver_bytes_total",
-        help: "Bytes acknowledged by the receiver.",
-        value: |it| it.bytes as f64,
-    },
-    Metric {
-        name: "receiver_failures_total",
-        help: "Failed connections to the receiver.",
-        value: |it| it.failures as f64,
-    },
+    Metric { name: "receiver_records_total", value: |it| it.records as f64 },
+    Metric { name: "receiver_bytes_total", value: |it| it.bytes as f64 },
+    Metric { name: "receiver_failures_total", value: |it| it.failures as f64 },
 ];
 
 impl Fold {
@@ -234,8 +170,7 @@ fn of_senders(series: &[Series<'_>]) -> Page {
     let now_ms = now_ms();
     let ages = series.iter();
     let ages = ages.map(|one| Sample { labels: vec![one.label], value: one.age_seconds(now_ms) });
-    let help = "Time that the oldest unacknowledged record has spent in the spool.";
-    page.add("oldest_record_age_seconds", Gauge, help, ages);
+    page.add("oldest_record_age_seconds", ages);
 
     add_losses(&mut page, series);
     add_reasons(&mut page, series);
@@ -252,12 +187,12 @@ fn add_folded(
     kind: Kind,
     fold: Fold,
 ) {
-    for Metric { name, help, value } in metrics {
+    for Metric { name, value } in metrics {
         let samples = series.iter().map(|one| Sample {
             labels: vec![one.label],
             value: fold.of(one.of_kind(kind).map(value)),
         });
-        page.add(name, kind, help, samples);
+        page.add(name, samples);
     }
 }
 
@@ -282,12 +217,11 @@ fn add_losses(page: &mut Page, series: &[Series<'_>]) {
         }
     }
 
-    let help = "Records accepted and then lost, including those of earlier runs.";
-    page.add("records_lost_total", Counter, help, samples);
+    page.add("records_lost_total", samples);
 }
 
 fn add_reasons(page: &mut Page, series: &[Series<'_>]) {
-    for ByReason { name, help, reasons: all, counts } in BY_REASON {
+    for ByReason { name, reasons: all, counts } in BY_REASON {
         let samples = series.iter().flat_map(|one| {
             // Every reason is exported from the start, since `rate()` needs an earlier sample.
             let mut reasons = BTreeMap::from_iter(all().into_iter().map(|reason| (reason, 0.0)));
@@ -299,7 +233,7 @@ fn add_reasons(page: &mut Page, series: &[Series<'_>]) {
                 Sample { labels, value }
             })
         });
-        page.add(name, Counter, help, samples);
+        page.add(name, samples);
     }
 }
 
@@ -331,27 +265,26 @@ fn add_problems(page: &mut Page, series: &[Problems<'_>]) {
         }));
     }
 
-    page.add("problem", Gauge, "Whether there is a problem of this kind.", kinds);
+    page.add("problem", kinds);
     let queues = queues.iter().map(|((label, topic, partition, cause), seconds)| {
         let queue = [("topic", topic.as_str()), ("partition", partition), ("cause", cause)];
         Sample { labels: label.iter().copied().chain(queue).collect(), value: *seconds as f64 }
     });
-    let help = "Time for which a topic or partition has been blocked.";
-    page.add("queue_blocked_seconds", Gauge, help, queues);
+    page.add("queue_blocked_seconds", queues);
 }
 
 /// Adds gauges for the number of files that sidecars follow and the bytes not yet read from them.
 /// Each entry of `unread` has the name and value of its label, and the counts.
 pub(crate) fn add_unread(page: &mut Page, unread: &[((&'static str, &str), Unread)]) {
-    let mut add = |name, help, value: fn(&Unread) -> u64| {
+    let mut add = |name, value: fn(&Unread) -> u64| {
         let samples = unread.iter().map(|(label, unread)| {
             let value = value(unread) as f64;
             Sample { labels: vec![*label], value }
         });
-        page.add(name, Gauge, help, samples);
+        page.add(name, samples);
     };
-    add("files_open", "Files that are followed.", |unread| unread.files);
-    add("files_unread_bytes", "Bytes of them that are in no record yet.", |unread| unread.bytes);
+    add("files_open", |unread| unread.files);
+    add("files_unread_bytes", |unread| unread.bytes);
 }
 
 /// Adds the histogram of acknowledgement latency.
@@ -372,12 +305,11 @@ fn add_answers(page: &mut Page, series: &[Series<'_>]) {
         }
     }
 
-    let help = "Time from sending a batch to its acknowledgement.";
-    page.add_parts("acknowledgement_seconds", Kind::Histogram, help, samples);
+    page.add_parts("acknowledgement_seconds", samples);
 }
 
 fn add_receivers(page: &mut Page, series: &[Series<'_>]) {
-    for Metric { name, help, value } in OF_RECEIVERS {
+    for Metric { name, value } in OF_RECEIVERS {
         let mut samples = Vec::new();
         for one in series {
             let mut sums = BTreeMap::<&str, f64>::new();
@@ -389,7 +321,7 @@ fn add_receivers(page: &mut Page, series: &[Series<'_>]) {
                 value,
             }));
         }
-        page.add(name, Counter, help, samples);
+        page.add(name, samples);
     }
 }
 
@@ -409,8 +341,7 @@ fn add_conditions(page: &mut Page, series: &[Series<'_>]) {
         }));
     }
 
-    let help = "0 while the receiver cannot be reached or refuses all records, else 1.";
-    page.add("receiver_up", Gauge, help, samples);
+    page.add("receiver_up", samples);
 }
 
 /// Returns the metrics of a receiver that stores in `dir`.
@@ -426,55 +357,43 @@ pub(crate) fn of_receiver(status: &Status, dir: &Path) -> Page {
     add_problems(&mut page, &[(None, &Vec::from_iter(&status.problems))]);
     page.unready_causes.extend(status.unready_cause.clone());
 
-    let mut add = |name, kind, help, value: u64| {
-        page.add(name, kind, help, [Sample { labels: Vec::new(), value: value as f64 }]);
+    let mut add = |name, value: u64| {
+        page.add(name, [Sample { labels: Vec::new(), value: value as f64 }]);
     };
     let is_ready = status.unready_cause.is_none();
-    add("ready", Gauge, "Whether the receiver can take records.", u64::from(is_ready));
-    add("received_records_total", Counter, "Records stored.", stats.records);
-    add("received_batches_total", Counter, "Batches stored.", stats.batches);
-    add("received_bytes_total", Counter, "Bytes stored.", stats.bytes);
-    add("received_repeats_total", Counter, "Duplicate batches ignored.", stats.duplicates);
-    add("connections_total", Counter, "Connections accepted.", stats.connections);
-    add("connections_open", Gauge, "Open connections.", stats.connections_open);
-    add("storage_errors_total", Counter, "Failed disk writes.", stats.storage_errors);
-    add("deleted_bytes_total", Counter, "Bytes deleted by retention.", stats.deleted_bytes);
+    add("ready", u64::from(is_ready));
+    add("received_records_total", stats.records);
+    add("received_batches_total", stats.batches);
+    add("received_bytes_total", stats.bytes);
+    add("received_repeats_total", stats.duplicates);
+    add("connections_total", stats.connections);
+    add("connections_open", stats.connections_open);
+    add("storage_errors_total", stats.storage_errors);
+    add("deleted_bytes_total", stats.deleted_bytes);
 
     // The disk metrics are omitted if the file system cannot be queried.
     if let Ok(disk) = FileSystem::of(dir) {
-        add("disk_free_bytes", Gauge, "Free disk space.", disk.free_bytes);
-        add("disk_size_bytes", Gauge, "Total disk space.", disk.total_bytes);
+        add("disk_free_bytes", disk.free_bytes);
+        add("disk_size_bytes", disk.total_bytes);
     }
     if let Some(forwarded) = &stats.forwarded {
-        add(
-            "forwarded_records_total",
-            Counter,
-            "Records delivered to the next hop.",
-            forwarded.delivered,
-        );
-        add(
-            "forward_dropped_total",
-            Counter,
-            "Records dropped while forwarding.",
-            forwarded.dropped,
-        );
-        add("forward_spool_records", Gauge, "Records waiting to be forwarded.", forwarded.stored);
-        let help = "Batches left with their producers because the next hop took no records.";
-        add("forward_deferred_total", Counter, help, status.deferred);
+        add("forwarded_records_total", forwarded.delivered);
+        add("forward_dropped_total", forwarded.dropped);
+        add("forward_spool_records", forwarded.stored);
+        add("forward_deferred_total", status.deferred);
     }
 
     let refused = Refusal::ALL.iter().map(|reason| Sample {
         labels: vec![("reason", reason.name())],
         value: stats.refused_for(*reason) as f64,
     });
-    page.add("refused_total", Counter, "Batches and connections refused.", refused);
+    page.add("refused_total", refused);
 
     let ages = status.silences.iter().map(|(topic, silence)| Sample {
         labels: vec![("topic", topic)],
         value: silence.as_secs_f64(),
     });
-    let help = "Time since the latest record arrived.";
-    page.add("newest_record_age_seconds", Gauge, help, ages);
+    page.add("newest_record_age_seconds", ages);
     page
 }
 

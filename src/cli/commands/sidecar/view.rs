@@ -9,7 +9,7 @@ use logdrive::internals::cli::stats::{Health, ProblemKind};
 
 use super::stranded::StrandedSpools;
 use crate::shared::figures::Figures;
-use crate::shared::metrics::{Kind, Page, Sample};
+use crate::shared::metrics::{Page, Sample};
 use crate::shared::prometheus;
 use crate::shared::prometheus::Series;
 use crate::sidecar::admission::{Refusal, Source};
@@ -96,7 +96,7 @@ pub(super) fn page(sidecar: &SidecarView) -> Page {
         labels: vec![one.label()],
         value: spools.iter().map(|spool| spool.records).sum::<u64>() as f64,
     });
-    page.add("left_records", Kind::Gauge, "Waiting records in orphaned spools.", left);
+    page.add("left_records", left);
 
     let unread = views.iter().map(|one| (one.label(), one.files.unread()));
     prometheus::add_unread(&mut page, &unread.collect::<Vec<_>>());
@@ -119,29 +119,22 @@ fn add_source_metrics(page: &mut Page, views: &[PipelineView]) {
         page.unready_causes.extend(one.failed_sources());
     }
 
-    page.add("source_up", Kind::Gauge, "Whether the source is working.", up);
-    page.add(
-        "records_filtered_total",
-        Kind::Counter,
-        "Records excluded by a source's filters.",
-        filtered,
-    );
+    page.add("source_up", up);
+    page.add("records_filtered_total", filtered);
 }
 
 /// The API server does not affect readiness, because logs are shipped without it.
 fn add_kubernetes_metrics(page: &mut Page, views: &[PipelineView]) {
-    let mut add = |name, kind, help, value: fn(&Control) -> u64| {
+    let mut add = |name, value: fn(&Control) -> u64| {
         let enabled = views.iter().filter(|one| one.files.pods.is_enabled());
         let samples = enabled
             .map(|one| Sample { labels: vec![one.label()], value: value(&one.files) as f64 });
-        page.add(name, kind, help, samples);
+        page.add(name, samples);
     };
 
-    let help = "Whether the node's pods are being watched.";
-    add("kubernetes_up", Kind::Gauge, help, |files| u64::from(files.pods.is_watching()));
-    let help = "Records shipped without their pod's metadata.";
+    add("kubernetes_up", |files| u64::from(files.pods.is_watching()));
     let unknown = |files: &Control| files.metrics().unknown_pod_records;
-    add("kubernetes_unknown_pod_records_total", Kind::Counter, help, unknown);
+    add("kubernetes_unknown_pod_records_total", unknown);
 
     if views.iter().any(|one| one.files.pods.is_enabled() && !one.files.pods.is_watching()) {
         let text = "cannot watch pods, so the logs of unknown pods wait";
@@ -154,28 +147,22 @@ fn add_syslog_metrics(page: &mut Page, views: &[PipelineView]) {
         labels: vec![one.label()],
         value: one.sources.iter().map(|source| source.unparsed_times.value()).sum::<u64>() as f64,
     });
-    let help = "Syslog messages that got the time of arrival because their own was uncertain.";
-    page.add("syslog_unparsed_timestamps_total", Kind::Counter, help, samples);
+    page.add("syslog_unparsed_timestamps_total", samples);
 }
 
 fn add_file_metrics(page: &mut Page, views: &[PipelineView]) {
-    let mut add = |name, kind, help, value: fn(Metrics) -> u64| {
+    let mut add = |name, value: fn(Metrics) -> u64| {
         let samples = views.iter().map(|one| Sample {
             labels: vec![one.label()],
             value: value(one.files.metrics()) as f64,
         });
-        page.add(name, kind, help, samples);
+        page.add(name, samples);
     };
 
-    let help = "Tailed files that could not be read to their end.";
-    add("files_lost_total", Kind::Counter, help, |metrics| metrics.lost_files);
-    let help = "Unread bytes that lost files are known to have had.";
-    add("files_lost_bytes_total", Kind::Counter, help, |metrics| metrics.lost_bytes);
-    let help = "Times that files were deleted, or may have been, while the sidecar was away.";
+    add("files_lost_total", |metrics| metrics.lost_files);
+    add("files_lost_bytes_total", |metrics| metrics.lost_bytes);
     let missed = |metrics: Metrics| metrics.vanished_files + metrics.unobserved_changes;
-    add("files_possibly_unread_total", Kind::Counter, help, missed);
-    let help = "Size of deleted files that are still open.";
-    add("files_deleted_bytes", Kind::Gauge, help, |metrics| metrics.deleted_bytes);
-    let help = "Records shipped without the configured JSON or timestamp parsing.";
-    add("files_unparsed_records_total", Kind::Counter, help, |metrics| metrics.records.unparsed);
+    add("files_possibly_unread_total", missed);
+    add("files_deleted_bytes", |metrics| metrics.deleted_bytes);
+    add("files_unparsed_records_total", |metrics| metrics.records.unparsed);
 }

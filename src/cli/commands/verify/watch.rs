@@ -17,7 +17,6 @@ use crate::inspect::verification::findings::{Findings, Verdict};
 use crate::inspect::verification::source::Server;
 use crate::inspect::verification::summary;
 use crate::inspect::verification::verifier::Verifier;
-use crate::shared::metrics::Kind::Gauge;
 use crate::shared::metrics::table::Table;
 use crate::shared::metrics::{Page, Sample};
 use crate::shared::stored::Stored;
@@ -155,9 +154,8 @@ impl Report {
 
     fn add_to(&self, page: &mut Page) {
         let findings = &self.findings;
-        let help = "The time up to which the runs that reached the server are complete.";
         let times = self.by_name(|it| seconds(findings.complete_until_ms_of(it)));
-        page.add("verify_complete_timestamp_seconds", Gauge, help, times);
+        page.add("verify_complete_timestamp_seconds", times);
 
         let lost = self.services_in_period().flat_map(|(name, it)| {
             let counts = [
@@ -172,40 +170,21 @@ impl Report {
                 value: count as f64,
             })
         });
-        page.add("verify_lost_records", Gauge, "Records that were lost in the period.", lost);
+        page.add("verify_lost_records", lost);
 
-        page.add("verify_runs", Gauge, "Runs in the period.", self.by_name(|it| it.runs as f64));
+        page.add("verify_runs", self.by_name(|it| it.runs as f64));
         let live = findings.services.iter().map(|(name, it)| named(name, it.live_runs as f64));
-        page.add("verify_live_runs", Gauge, "Runs that were heard of after the period.", live);
-        let help = "Runs that fell silent in the period.";
-        page.add("verify_silent_runs", Gauge, help, self.by_name(|it| it.newly_silent as f64));
-        let help = "Runs that fell silent before the period, and still are.";
-        page.add(
-            "verify_still_silent_runs",
-            Gauge,
-            help,
-            self.by_name(|it| it.still_silent as f64),
-        );
-        let help = "Runs whose last records cannot be checked for lack of watermarks.";
-        page.add("verify_unknown_tails", Gauge, help, self.by_name(|it| it.unknown_tails() as f64));
-        let help =
-            "Times in the period in which a sidecar or a killed run may not have read lines.";
-        page.add("verify_pauses", Gauge, help, self.by_name(|it| it.pauses as f64));
+        page.add("verify_live_runs", live);
+        page.add("verify_silent_runs", self.by_name(|it| it.newly_silent as f64));
+        page.add("verify_still_silent_runs", self.by_name(|it| it.still_silent as f64));
+        page.add("verify_unknown_tails", self.by_name(|it| it.unknown_tails() as f64));
+        page.add("verify_pauses", self.by_name(|it| it.pauses as f64));
 
-        let help = "Corrupt places in the period's data.";
-        page.add(
-            "verify_damaged_places",
-            Gauge,
-            help,
-            single(findings.account.damaged.len() as f64),
-        );
-        let help = "How long all receivers were down, or every live run missed its watermarks.";
-        page.add("verify_downtime_seconds", Gauge, help, single(seconds(self.downtime_ms())));
-        let help = "Whether watermarks.topic has lost watermarks that the check needs.";
+        page.add("verify_damaged_places", single(findings.account.damaged.len() as f64));
+        page.add("verify_downtime_seconds", single(seconds(self.downtime_ms())));
         let has_expired = findings.is_kafka() && findings.watermarks_expired_ms.is_some();
-        page.add("verify_watermarks_expired", Gauge, help, single(has_expired.into()));
-        let help = "When the last check came to a result.";
-        page.add("verify_checked_timestamp_seconds", Gauge, help, single(seconds(self.checked_ms)));
+        page.add("verify_watermarks_expired", single(has_expired.into()));
+        page.add("verify_checked_timestamp_seconds", single(seconds(self.checked_ms)));
 
         page.table = Some(self.table.clone());
         page.problems.extend(self.problem.clone().map(|text| (ProblemKind::Losing, text)));
@@ -230,7 +209,7 @@ impl State {
             let value = if problem.is_none() { 1.0 } else { 0.0 };
             samples.push(Sample { labels: vec![("source", name)], value });
         }
-        page.add("verify_source_up", Gauge, "Whether the last check could read it.", samples);
+        page.add("verify_source_up", samples);
         page
     }
 }

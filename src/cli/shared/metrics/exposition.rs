@@ -5,21 +5,13 @@ use std::fmt::Write as _;
 
 use logdrive::internals::cli::stats::{Condition, ProblemKind};
 
+use crate::shared::metrics::definitions::{self, Metric};
 use crate::shared::metrics::table::Table;
 
 /// The prefix of every metric name.
 const PREFIX: &str = "logdrive_";
 /// The suffix of every counter name.
 const TOTAL: &str = "_total";
-
-/// The type of a metric.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Kind {
-    Counter,
-    Gauge,
-    /// Its samples are the `_bucket`, `_sum` and `_count` series.
-    Histogram,
-}
 
 /// An exposition format.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -60,8 +52,7 @@ pub(crate) struct Sample<'a> {
 pub(crate) struct Family {
     /// The name without [`PREFIX`].
     pub name: String,
-    kind: Kind,
-    help: String,
+    metric: &'static Metric,
     pub values: Vec<StoredSample>,
 }
 
@@ -75,38 +66,30 @@ pub(crate) struct StoredSample {
 }
 
 impl Page {
-    /// Adds a metric, unless it has no samples. `name` excludes [`PREFIX`].
-    pub(crate) fn add<'a>(
-        &mut self,
-        name: &str,
-        kind: Kind,
-        help: &str,
-        samples: impl IntoIterator<Item = Sample<'a>>,
-    ) {
-        self.add_parts(name, kind, help, samples.into_iter().map(|sample| ("", sample)));
+    /// Adds a metric, unless it has no samples. `name` must be one of the [`definitions`].
+    pub(crate) fn add<'a>(&mut self, name: &str, samples: impl IntoIterator<Item = Sample<'a>>) {
+        self.add_parts(name, samples.into_iter().map(|sample| ("", sample)));
     }
 
     /// Like [`Page::add`], with a suffix for each sample, such as `_bucket`.
     pub(crate) fn add_parts<'a>(
         &mut self,
         name: &str,
-        kind: Kind,
-        help: &str,
         samples: impl IntoIterator<Item = (&'static str, Sample<'a>)>,
     ) {
+        let metric = definitions::find(name);
+        debug_assert!(metric.is_some(), "the metric {name} is not defined");
+        let Some(metric) = metric else { return };
+
         let values = samples.into_iter().map(|(part, Sample { labels, value })| {
+            debug_assert!(labels.iter().all(|(it, _)| metric.has_label(it)), "{name}: {labels:?}");
             let labels =
                 labels.into_iter().map(|(name, value)| (name.to_owned(), value.to_owned()));
             StoredSample { part, labels: labels.collect(), value }
         });
         let values: Vec<StoredSample> = values.collect();
         if !values.is_empty() {
-            self.families.push(Family {
-                name: name.to_owned(),
-                kind,
-                help: help.to_owned(),
-                values,
-            });
+            self.families.push(Family { name: name.to_owned(), metric, values });
         }
     }
 
@@ -129,16 +112,12 @@ impl Page {
 
 impl Family {
     fn write(&self, out: &mut String, format: Format) {
-        let Self { name, kind, help, values } = self;
+        let Self { name, metric: Metric { kind, help, .. }, values } = self;
         let family = match format {
             Format::OpenMetrics => name.strip_suffix(TOTAL).unwrap_or(name),
             Format::Text => name,
         };
-        let kind = match kind {
-            Kind::Counter => "counter",
-            Kind::Gauge => "gauge",
-            Kind::Histogram => "histogram",
-        };
+        let kind = kind.name();
 
         // Writing into a string does not fail, here and below.
         let _infallible = writeln!(out, "# HELP {PREFIX}{family} {help}");
@@ -164,14 +143,14 @@ mod tests {
     fn both_formats_have_the_same_samples() {
         let mut page = Page::default();
         let sample = || Sample { labels: vec![("name", "a\"b\\\n")], value: 0.5 };
-        page.add("lost_total", Kind::Counter, "Lost.", [sample()]);
-        page.add("none", Kind::Gauge, "None.", []);
-        let line = r#"logdrive_lost_total{name="a\"b\\\n"} 0.5"#;
+        page.add("retries_total", [sample()]);
+        page.add("ready", []);
+        let line = r#"logdrive_retries_total{name="a\"b\\\n"} 0.5"#;
         let text = page.text(Format::Text);
-        assert_eq!(text.lines().nth(1), Some("# TYPE logdrive_lost_total counter"));
+        assert_eq!(text.lines().nth(1), Some("# TYPE logdrive_retries_total counter"));
         assert_eq!(text.lines().skip(2).collect::<Vec<_>>(), [line]);
         let text = page.text(Format::OpenMetrics);
-        assert_eq!(text.lines().nth(1), Some("# TYPE logdrive_lost counter"));
+        assert_eq!(text.lines().nth(1), Some("# TYPE logdrive_retries counter"));
         assert_eq!(text.lines().skip(2).collect::<Vec<_>>(), [line, "# EOF"]);
     }
 }

@@ -130,7 +130,7 @@ fn subject(line: &str) -> Option<&str> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::shared::metrics::exposition::{Kind, Sample};
+    use crate::shared::metrics::exposition::Sample;
 
     #[test]
     fn samples_and_lines_older_than_an_hour_are_removed() {
@@ -139,21 +139,17 @@ mod tests {
             let mut page = Page::default();
             let sample = |name, value| Sample { labels: vec![("name", name)], value };
             let old = (second < 2).then(|| sample("old", 1.0));
-            page.add(
-                "drawn",
-                Kind::Gauge,
-                "",
-                old.into_iter().chain([sample("new", second as f64)]),
-            );
-            page.add("other", Kind::Gauge, "", [sample("new", 1.0)]);
-            let line_of =
-                |name: &str, one: &StoredSample| (name == "drawn").then(|| one.labels[0].1.clone());
+            page.add("spool_bytes", old.into_iter().chain([sample("new", second as f64)]));
+            page.add("spool_records", [sample("new", 1.0)]);
+            let line_of = |name: &str, one: &StoredSample| {
+                (name == "spool_bytes").then(|| one.labels[0].1.clone())
+            };
             history.add(Moment(second), &page, line_of);
         }
         assert_eq!(history.times().front(), Some(&Moment(2)));
-        let lines: Vec<_> = history.lines("drawn").collect();
+        let lines: Vec<_> = history.lines("spool_bytes").collect();
         assert_eq!(lines.len(), 1);
         assert_eq!((lines[0].0, lines[0].1.len(), lines[0].1[0]), ("new", SAMPLES_MAX, 2.0));
-        assert_eq!(history.lines("other").count(), 0);
+        assert_eq!(history.lines("spool_records").count(), 0);
     }
 }

@@ -1,7 +1,8 @@
 //! Serves metrics over HTTP, in the Prometheus formats and as a status page.
 //!
-//! The metric names are a stable interface, listed in docs/metrics.md.
+//! The metric names are a stable interface, listed in `definitions`.
 
+pub(crate) mod definitions;
 mod exposition;
 pub(crate) mod history;
 mod own;
@@ -15,7 +16,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use std::{io, thread};
 
-pub(crate) use exposition::{Format, Kind, Page, Sample};
+pub(crate) use definitions::Kind;
+pub(crate) use exposition::{Format, Page, Sample};
 use history::History;
 use http_body_util::Full;
 use hyper::body::{Bytes, Incoming};

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use crate::shared::metrics::exposition::{Kind, Page, Sample};
+use crate::shared::metrics::exposition::{Page, Sample};
 
 /// The unit of time in `/proc/PID/stat` on all supported architectures (proc(5), `USER_HZ`).
 const TICKS_PER_SECOND: f64 = 100.0;
@@ -11,9 +11,9 @@ const TICKS_PER_SECOND: f64 = 100.0;
 pub(crate) fn add(page: &mut Page) {
     let sample = |value| Sample { labels: Vec::new(), value };
     let cpu = cpu_seconds().map(sample);
-    page.add("cpu_seconds_total", Kind::Counter, "CPU time of this process.", cpu);
+    page.add("cpu_seconds_total", cpu);
     let memory = resident_bytes().map(sample);
-    page.add("memory_bytes", Kind::Gauge, "Resident memory of this process.", memory);
+    page.add("memory_bytes", memory);
 }
 
 fn cpu_seconds() -> Option<f64> {

@@ -330,7 +330,7 @@ fn rises(values: &VecDeque<f64>) -> Vec<f64> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::shared::metrics::{Kind, Sample};
+    use crate::shared::metrics::Sample;
 
     #[test]
     fn rates_handle_counter_resets_and_missing_samples() {
@@ -352,7 +352,7 @@ mod tests {
                     labels: vec![("name", *name)],
                     value: name.len() as f64,
                 };
-                page.add(metric, Kind::Gauge, "", names.iter().map(sample));
+                page.add(metric, names.iter().map(sample));
             }
             history.add(Moment(0), &page, line_of);
         }
@@ -373,7 +373,7 @@ mod tests {
                 labels: vec![("name", name)],
                 value: rate * second as f64,
             });
-            page.add("records_accepted_total", Kind::Counter, "", samples);
+            page.add("records_accepted_total", samples);
             history.add(Moment(second * 1_000_000_000), &page, line_of);
         }
         page.clients.insert("shop-console".to_owned(), "shop".to_owned());
@@ -396,7 +396,7 @@ mod tests {
     fn a_quiet_topic_is_not_drawn_as_lag() {
         let mut page = Page::default();
         let sample = Sample { labels: vec![("topic", "shop")], value: 70.0 };
-        page.add("newest_record_age_seconds", Kind::Gauge, "", [sample]);
+        page.add("newest_record_age_seconds", [sample]);
         let mut history = History::default();
         history.add(Moment(0), &page, line_of);
         let html = render(&history, &page, 0);
@@ -410,7 +410,7 @@ mod tests {
         for second in 0..3 {
             let mut page = Page::default();
             let labels = vec![("name", name)];
-            page.add("spool_bytes", Kind::Gauge, "", [Sample { labels, value: 7.0 }]);
+            page.add("spool_bytes", [Sample { labels, value: 7.0 }]);
             history.add(Moment(second), &page, line_of);
         }
         let mut page = Page::default();
