@@ -24,6 +24,12 @@ pub mod fuzz {
     pub use crate::sidecar::listen::fuzz::{otlp_request, relp_session, syslog_stream};
 }
 
+#[cfg(not(fuzzing))]
+pub mod references {
+    pub use crate::commands::command;
+    pub use crate::shared::metrics::definitions::GROUPS;
+}
+
 pub mod records {
     pub use crate::inspect::records::{ReadError, for_each};
 }

@@ -64,7 +64,12 @@ const INTERVALS_PER_GAP_CHECK: u64 = 100;
 /// request.timeout (30s), the command exits with 2; with --follow, it keeps trying. It does the
 /// same if a receiver does not answer, after printing what the others have.
 ///
-/// Exits with 1 if some data is unreadable; run "logdrive verify" for details.
+/// There is no index, so pass --since or -n to search a large store. --search is fastest if each of
+/// its alternatives requires a rare word, as in 'timeout|refused'. An expression without one, such
+/// as '[0-9]{16}' or '404', takes several times as long.
+///
+/// Exits with 1 if some data is unreadable; run "logdrive verify" for details. Gaps do not change
+/// the exit code. See docs/receivers.md.
 #[derive(clap::Args)]
 #[command(after_help = "Examples:
   logdrive cat logs --since 10m --level warn
@@ -75,8 +80,8 @@ const INTERVALS_PER_GAP_CHECK: u64 = 100;
   logdrive cat receivers://logs1:9092,logs2:9092/app --since 10m
   logdrive cat kafka://broker:9092/app --since 10m")]
 pub(crate) struct Arguments {
-    /// Receiver data directories, or receivers:// or kafka:// URLs with any TLS and SASL options
-    /// [default: $LOGDRIVE_URL].
+    /// Receiver data directories, or receivers:// or kafka:// URLs with any TLS and SASL options. A
+    /// URL's topic is read, and its name selects nothing [default: $LOGDRIVE_URL].
     #[arg(value_name = "DIR|URL")]
     sources: Vec<PathBuf>,
     /// Only print records of this topic.

@@ -23,6 +23,8 @@ const VALIDITY: Duration = Duration::from_secs(10);
 /// with flight_recorder=dump. No record is sent twice. Run it as the processes' user or as root.
 ///
 /// Exits with 1 if a process has not followed the request, or if none has confirmed it.
+///
+/// See docs/control.md.
 #[derive(clap::Args)]
 #[command(after_help = "Example:
   logdrive dump shop")]

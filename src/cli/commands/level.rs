@@ -23,8 +23,13 @@ const DURATION_MAX: Duration = Duration::from_secs(7 * 24 * 3600);
 /// The change reaches every process with this name within two seconds, and those that start later.
 /// It is logged, and reverts by itself. Run it as the processes' user or as root.
 ///
+/// Prints each process's answer. The level in it is the client's own, and the framework's may be
+/// stricter.
+///
 /// Exits with 1 if no process is running, if one cannot apply the change, if a framework's filter
 /// hides it, or if a rule matches no known logger. The change stays in force even then.
+///
+/// See docs/control.md.
 #[derive(clap::Args)]
 #[command(after_help = "Examples:
   logdrive level shop

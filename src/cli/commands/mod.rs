@@ -61,6 +61,11 @@ enum Command {
     Man(manual::Man),
 }
 
+/// Returns the definitions of all subcommands and their flags.
+pub fn command() -> clap::Command {
+    Arguments::command()
+}
+
 /// Parses the arguments of the process and runs the subcommand.
 pub fn main() -> ExitCode {
     let given = Vec::from_iter(std::env::args_os());
@@ -96,8 +101,8 @@ pub fn main() -> ExitCode {
         Command::Verify(arguments) => verify::run(&arguments),
         Command::Spool(arguments) => spool::run(&arguments),
         Command::Drain(arguments) => drain::run(&arguments),
-        Command::Completion(arguments) => manual::complete(&arguments, Arguments::command()),
-        Command::Man(arguments) => manual::print(&arguments, Arguments::command()),
+        Command::Completion(arguments) => manual::complete(&arguments, command()),
+        Command::Man(arguments) => manual::print(&arguments, command()),
     };
 
     match outcome {

@@ -43,6 +43,8 @@ const OTHER_FILES_MAX: usize = 128;
 ///
 /// SIGHUP reloads certificates and users. SIGTERM and SIGINT answer pending requests, sync the
 /// files, print a summary and exit. Acknowledged records also survive SIGKILL and power loss.
+///
+/// See docs/receivers.md.
 #[derive(clap::Args)]
 #[command(args_override_self = true)]
 #[command(after_help = "Examples:
@@ -82,7 +84,8 @@ pub(crate) struct Arguments {
     #[arg(long, value_name = "DURATION", value_parser = parse_keep)]
     keep: Option<Duration>,
     /// Retention by size: delete the oldest segments when the total exceeds SIZE, such as 200GiB.
-    /// Segments are limited to an eighth of --keep-bytes and of --keep [default: no limit].
+    /// Segments are limited to an eighth of --keep-bytes and of --keep. Watermarks take about 0.7
+    /// MB a day for each client in addition, up to 1 GiB or a 64th of SIZE [default: no limit].
     #[arg(long, value_name = "SIZE", value_parser = parse_size)]
     keep_bytes: Option<u64>,
     /// Compress closed segments in the background. Versions before 0.2.0 cannot read them.

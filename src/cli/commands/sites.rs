@@ -18,7 +18,13 @@ use crate::stdio;
 /// BYTES is the size before compression. `logdrive level` accepts a LOGGER in its rules, and a SITE
 /// in --rate-max.
 ///
+/// A call site is a logger, file and line, or in Java a logger and template. "(any message)" stands
+/// for a logger's calls that have neither. Macros are counted exactly, and other records are
+/// sampled under load. A format that is built at run time may hold secrets, and is never shown.
+///
 /// Exits with 1 if no process has this name.
+///
+/// See docs/control.md.
 #[derive(clap::Args)]
 #[command(after_help = "Examples:
   logdrive sites shop

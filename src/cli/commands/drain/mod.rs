@@ -51,6 +51,8 @@ const CLIENTS_MAX: usize = 8;
 /// processes are ignored. Other waiting records of the service are listed as "not selected". They
 /// also cause exit code 1, unless --from, or --name with DIR and --to, has selected one
 /// destination.
+///
+/// See docs/troubleshooting.md.
 #[derive(clap::Args)]
 #[command(after_help = "Examples:
   logdrive drain --name shop

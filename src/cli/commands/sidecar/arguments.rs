@@ -15,6 +15,8 @@ use crate::sidecar::kubernetes::KubernetesFlags;
 ///
 /// SIGHUP, or a change to the file, reloads the configuration. SIGTERM and SIGINT stop the sidecar;
 /// it exits with 1 if undelivered records remain in the spool for the next run.
+///
+/// See docs/sidecar.md.
 #[derive(clap::Args)]
 #[command(after_help = "Examples:
   logdrive sidecar --to kafka://broker:9092/logs --tail '/var/log/app/*.log'
@@ -43,10 +45,11 @@ pub(crate) struct Arguments {
     #[arg(long)]
     pub journal: bool,
     /// TOML configuration file, which also offers TLS, authentication, filters and multiple
-    /// destinations; see docs/sidecar.md.
+    /// destinations; see docs/sidecar-keys.md.
     #[arg(long, value_name = "FILE")]
     pub config: Option<PathBuf>,
-    /// Validate the configuration and the files that it names, list the sources and exit.
+    /// Validate the configuration and the files that it names, list the sources and exit. It binds
+    /// no address and leaves no file, so it is safe beside a running sidecar.
     #[arg(long)]
     pub check: bool,
     /// With --check, skip the secrets, certificates, spool and output files, as in a CI job.
@@ -54,7 +57,9 @@ pub(crate) struct Arguments {
     pub config_only: bool,
     /// At shutdown, read every file to its end, including an unterminated last line, and deliver
     /// the orphaned spools, for up to close.deadline. Use this where there is no next run, as in a
-    /// pod. With --to, the sidecar then needs no source.
+    /// pod. With --to, the sidecar then needs no source. It exits with 1 if that time is not
+    /// enough, a file is unreadable or was lost, or orphaned records remain, including those of
+    /// another user.
     #[arg(long)]
     pub drain_on_exit: bool,
     /// Serve /metrics, /live, /ready and a status page on IP:PORT.

@@ -2,7 +2,11 @@
 //!
 //! Each destination is a pipeline: a client with the sources that feed it. `setup` and `validation`
 //! turn the arguments into a description of them, `running` applies one, and `main_loop` decides
-//! when. The rules for reloads and shutdown are in `docs/sidecar-reference.md`.
+//! when.
+//!
+//! A reload keeps addresses open, and a listener's connections unless it, its destination or its
+//! clients' CA changes. `verify` treats a killed run as finished once the next one resumes its
+//! spool, unless it had a listener or lacked `spool.sync=batch`, and so may have lost input.
 
 mod arguments;
 mod events;

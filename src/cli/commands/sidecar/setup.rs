@@ -97,7 +97,9 @@ pub(super) struct File {
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct FileDestination {
+    /// The URL, as at the top level. Its `name` is ignored.
     to: String,
+    /// Options for this destination, which override those of the top-level `set`.
     #[serde(default)]
     set: Vec<String>,
 }

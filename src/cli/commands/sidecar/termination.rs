@@ -1,6 +1,9 @@
 //! Keeps a node's sidecar reading after SIGTERM, while other pods of the node are terminating.
 //!
 //! A node that is being removed has no next run, and its pods log until they have ended.
+//!
+//! It does not wait for the pods of DaemonSets. Those and static pods last as long as the node, so
+//! they are also no reason to report the sidecar's absence.
 
 use std::thread;
 use std::time::Duration;

@@ -29,9 +29,12 @@ use crate::stdio;
 ///
 /// Finds the spools on this host as "top" does. Shows each one's owner, destination and waiting
 /// records, and those that a dead owner has left in its rings and flight recorder. Read-only unless
-/// --to is given, and safe while applications run.
+/// --to is given, and safe while applications run. The size of the rings is that of a sparse file,
+/// which can take far less space.
 ///
 /// Exits with 1 if some data is unreadable or missing, or if a replay leaves dead letters.
+///
+/// See docs/troubleshooting.md.
 #[derive(clap::Args)]
 #[command(after_help = "Examples:
   logdrive spool --name shop
@@ -59,13 +62,15 @@ pub(crate) struct Arguments {
     #[arg(long)]
     dead_letters: bool,
     /// Replay the dead letters to this URL, under their original topics. Records keep their time,
-    /// types and ID, and are removed once acknowledged or dead-lettered again.
+    /// types and ID, and are removed once acknowledged or dead-lettered again. After a partial
+    /// success in OTLP, which does not name the rejected records, all are kept.
     #[arg(long, value_name = "URL", requires = "dead_letters")]
     to: Option<String>,
     /// Replay to this topic or index instead.
     #[arg(long, requires = "to")]
     topic: Option<String>,
-    /// Stop the replay after this time without progress. Remaining dead letters are kept.
+    /// Stop the replay after this time without progress. Remaining dead letters are kept. An
+    /// interrupted replay can cause duplicates, which have the same ID.
     #[arg(long, value_name = "DURATION", default_value = "1m", value_parser = parse_duration)]
     deadline: Duration,
     /// Set a client option for the replay. May be repeated.

@@ -38,6 +38,8 @@ const RATE_INTERVAL: Duration = Duration::from_millis(2_100);
 /// (a topic or partition cannot be delivered) or "exited" (the process left its spool behind). The
 /// lines above the table give the causes. During an outage, the first line estimates how long it
 /// takes until a spool is full.
+///
+/// See docs/monitoring.md.
 #[derive(clap::Args)]
 #[command(after_help = "Examples:
   logdrive top

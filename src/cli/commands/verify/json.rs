@@ -21,6 +21,7 @@ pub(super) fn line(findings: &Findings) -> io::Result<String> {
 struct AccountJson<'a> {
     complete: bool,
     verdict: Verdict,
+    /// The runs to which the verdict applies.
     covers: String,
     #[serde(flatten)]
     period: Option<PeriodJson>,
@@ -29,6 +30,7 @@ struct AccountJson<'a> {
     pauses: Vec<PauseJson<'a>>,
     unknown_ends: u64,
     lost: u64,
+    /// The unread bytes of a sidecar's lost files, for which `lost` includes an estimate.
     lost_file_bytes: u64,
     missing: u64,
     unchecked: u64,
@@ -94,7 +96,9 @@ struct PeriodJson {
     since: String,
     until: String,
     complete_until: Option<String>,
+    /// Set if retention may hide a silent run.
     watermarks_expired_before: Option<String>,
+    /// The runs from which something has arrived after the period.
     live_runs: u64,
     silent: u64,
     unknown_tails: u64,
@@ -176,6 +180,7 @@ struct InstanceJson<'a> {
     name: Option<&'a str>,
     host: Option<&'a str>,
     last_time: Option<String>,
+    /// Whether its final number of records is known: `known`, `unknown` or `rings_lost`.
     end: &'static str,
     #[serde(flatten)]
     period: Option<InstancePeriodJson>,

@@ -70,6 +70,8 @@ const WATCH_UNTIL: When = When::Ago(Duration::from_secs(60));
 ///
 /// Exits with 0 if the log is complete, and with 1 if records are lost, refused, missing or
 /// corrupt. Exits with 3 if that cannot be known or nothing was found, and with 2 after an error.
+///
+/// See docs/verification.md.
 #[derive(clap::Args)]
 #[command(after_help = "Examples:
   logdrive verify --since 1h --until 1m --name shop receiver1/logs receiver2/logs
@@ -91,7 +93,8 @@ pub(crate) struct Arguments {
     /// Check the records that were logged up to this time, rather than up to now.
     #[arg(long, value_name = "TIME", value_parser = When::parse)]
     until: Option<When>,
-    /// Leave out a run that has been silent for this long, unless it fell silent in the period.
+    /// Leave out a run that has been silent for this long, unless it fell silent in the period. In
+    /// Kafka, this is also how far back the watermarks are read.
     #[arg(long, value_name = "DURATION", default_value = "24h")]
     #[arg(value_parser = delivery::parse_duration)]
     forget_silent: Duration,
@@ -99,13 +102,18 @@ pub(crate) struct Arguments {
     #[arg(long = "strict")]
     _strict: bool,
     /// Give the final number of records of a run: `instance` and `accepted` from its statistics
-    /// after closing. May be repeated.
+    /// after closing. With --watch, remove it after --forget-silent, since each start searches for
+    /// that run's last records. May be repeated.
     #[arg(long, value_name = "INSTANCE:RECORDS", value_parser = parse_expected)]
     expect: Vec<(InstanceId, u64)>,
-    /// Print the result as JSON.
+    /// Print the result as JSON. Its `verdict` is complete, lost (reported losses), incomplete
+    /// (unexplained losses), unknown or empty. `instances` lists every run, whereas the table
+    /// merges complete ones if there are over 20. With a period, the numbers of a run are those of
+    /// the period, and the totals of files, batches, records and bytes are of all that was read.
     #[arg(long)]
     json: bool,
-    /// Repeat the check, and print each verdict. The default period is --since 1h --until 1m.
+    /// Repeat the check, and print each verdict. The default period is --since 1h --until 1m. It is
+    /// not available for a log store.
     #[arg(long)]
     watch: bool,
     /// With --watch, serve the result at /metrics on IP:PORT.

@@ -1,4 +1,7 @@
 //! The condition of one `--where NAME=VALUE`.
+//!
+//! The formats `text` and `json` store values as strings, so bytes, null and fractions match only
+//! as `cat` prints them there.
 
 use logdrive::Severity;
 use logdrive::internals::cli::batch::Origin;

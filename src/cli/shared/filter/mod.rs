@@ -52,11 +52,12 @@ pub(crate) struct Filter {
     /// repeated, any may match.
     #[arg(long = "name", value_name = "NAME")]
     names: Vec<String>,
-    /// Only print records whose message contains TEXT (not a regular expression).
+    /// Only print records whose message contains TEXT (not a regular expression). Attributes are
+    /// not searched.
     #[arg(long, value_name = "TEXT")]
     grep: Option<String>,
     /// Only print records that match REGEX anywhere: in the time, severity, message, attributes or
-    /// exception. The syntax is that of grep -E, with \d, \w and \s.
+    /// exception. The syntax is that of grep -E, with \d, \w and \s, but without back-references.
     #[arg(long, value_name = "REGEX", allow_hyphen_values = true, group = "expressions")]
     search: Option<String>,
     /// Leave out the records that --search would find with REGEX. May be repeated.
@@ -65,8 +66,9 @@ pub(crate) struct Filter {
     /// Make --search and --exclude ignore case.
     #[arg(short, long, requires = "expressions")]
     ignore_case: bool,
-    /// Only print records with this attribute value. NAME may be an alias, or a path such as
-    /// user.id. If repeated, all must match.
+    /// Only print records with this attribute value. NAME may be any name of the field, such as
+    /// trace_id for trace.id, or a path such as user.id. With message or severity, the whole
+    /// message or the severity is compared. If repeated, all must match.
     #[arg(long = "where", value_name = "NAME=VALUE", value_parser = parse_pair)]
     attributes: Vec<(String, String)>,
 }

@@ -145,32 +145,44 @@ impl PipeFlags {
     }
 }
 
-/// A `[[tail]]` section; docs/sidecar-reference.md describes the keys.
+/// A `[[tail]]` section; docs/sidecar-keys.md is generated from its fields.
 #[derive(Clone, Debug, Default, Deserialize, PartialEq)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Tail {
+    /// `--tail`
     path: Globs,
     #[serde(default)]
     exclude: Globs,
     #[serde(default)]
     archives: Globs,
-    /// Empty for the destination of `to`.
+    /// The name of the `[destination.NAME]` that gets the records. Default: the top-level `to`.
     #[serde(default)]
     pub(crate) destination: String,
+    /// The topic of the records. Default: that of the destination's URL.
     topic: Option<String>,
+    /// Attributes for every record, such as `{ site = "fra1" }`.
     #[serde(default)]
     attributes: Attributes,
+    /// The severity of records without a level. Default: `info`.
     severity: Option<String>,
+    /// With `false`, every record gets the value of `severity`. Default: `true`.
     detect_severity: Option<bool>,
+    /// Leave out the records below this severity. Default: `trace`.
     severity_min: Option<String>,
+    /// Leave out the records whose message starts with one of these texts.
     #[serde(default)]
     leave_out: Vec<String>,
     start: Option<StartPosition>,
     records: Option<String>,
     flush_timeout: Option<String>,
     parse: Option<Parse>,
+    /// The top-level field that has the message, in place of the usual ones. It needs `parse =
+    /// "json"` or `"auto"`.
     message_field: Option<String>,
+    /// The top-level field that has the level, in place of the usual ones. It needs `parse =
+    /// "json"` or `"auto"`.
     level_field: Option<String>,
+    /// The top-level field that has the time, in place of the usual ones.
     timestamp_field: Option<String>,
     timestamp: Option<String>,
     timezone: Option<String>,

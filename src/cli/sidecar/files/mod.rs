@@ -21,7 +21,11 @@
 //!
 //! `pipe` applies the same parser to the output of a program, for `logdrive run`.
 //!
-//! How users see rotations, losses and limits is in `docs/sidecar-reference.md`.
+//! Each destination follows a file once, however many globs or links reach it, and never follows
+//! its own output. The lines of a lost file count as `unreadable` records, whose number is
+//! estimated from the lines in its first 16 KiB. A file that is deleted during a stop counts as at
+//! least one, because it may have grown. A container's log that had been read completely only
+//! causes a pause.
 
 use std::io;
 use std::sync::Arc;

@@ -17,7 +17,7 @@
 //!   get a warning.
 //! * Rotated several times: the sidecar reads the missed files, oldest first.
 //! * Replaced by a longer copy, as by rsync: the sidecar resumes, if at least 256 bytes match.
-//! * Overwritten or shortened: the sidecar starts again.
+//! * Overwritten or shortened: the sidecar starts again, unless the content is the same as before.
 //! * Cut by a power failure: the sidecar resumes at the cut.
 //! * Deleted: the sidecar reads it until it has been quiet for 30 s; once it is read to its end, a
 //!   restart reports no loss.

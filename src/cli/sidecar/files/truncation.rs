@@ -7,6 +7,13 @@
 //!
 //! The modifications of some files are not counted, and none are while the source is stopped. Such
 //! a truncation is trusted only if a copy shows that the file had been idle until just before it.
+//!
+//! A loss goes unnoticed if:
+//!
+//! * the file was last seen empty, and has new lines;
+//! * the truncation keeps the start of the file, as `truncate -s 1M` does;
+//! * writes of several lines follow, and make up exactly for the number of lost writes;
+//! * there are no events, and an idle file gets a line between its copy and its truncation.
 
 use std::cmp::Ordering;
 use std::collections::BTreeMap;

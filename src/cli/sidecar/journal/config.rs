@@ -28,12 +28,13 @@ pub(crate) struct Journal {
     attributes: Attributes,
     severity_min: Option<String>,
     leave_out: Vec<String>,
-    /// Empty for all units.
+    /// Read only these units. Default: all.
     units: Vec<String>,
-    /// More journal fields to keep as attributes.
+    /// Further journal fields to keep as attributes, such as `CONTAINER_NAME`.
     fields: Vec<String>,
-    /// Extra arguments for `journalctl`.
+    /// Further options or matches for `journalctl`, such as `--directory=/host/var/log/journal`.
     arguments: Vec<String>,
+    /// Where the first run starts: `beginning` or `end`. Default: `end`.
     start: Option<StartPosition>,
 }
 

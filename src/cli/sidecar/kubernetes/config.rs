@@ -58,6 +58,7 @@ impl KubernetesFlags {
 #[serde(deny_unknown_fields)]
 pub(crate) struct Kubernetes {
     node: Option<String>,
+    /// `--kubernetes-annotation`
     #[serde(default)]
     pub(super) annotations: Vec<String>,
     #[serde(default)]

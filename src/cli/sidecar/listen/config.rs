@@ -71,6 +71,8 @@ pub(crate) struct Listen {
     /// Set from the section's name.
     #[serde(skip)]
     pub protocol: Protocol,
+    /// The address, as `IP:PORT`, or for syslog also `unix:PATH`. If it is in use at the start, the
+    /// listener retries every second.
     pub listen: String,
     /// Empty for the default destination.
     pub destination: String,
@@ -78,19 +80,36 @@ pub(crate) struct Listen {
     attributes: Attributes,
     severity_min: Option<String>,
     leave_out: Vec<String>,
+    /// When records are acknowledged: `stored` once they are in the spool, or `delivered` once the
+    /// destination has also answered. Default: `stored`.
     pub(super) ack: Acknowledge,
+    /// Connections beyond this number are closed. Default: 8,192 for syslog without TLS, otherwise
+    /// 1,024.
     connections_max: Option<NonZeroU32>,
+    /// Not for syslog. The size limit of a request, as sent and decompressed, from `1KiB` to
+    /// `1GiB`. Requests other than OTLP can have at most 4 MiB. A destination needs up to about
+    /// twice this size plus 80 MiB of memory for its requests. Default: `64MiB`.
     request_bytes_max: Option<String>,
+    /// Require TLS, with the certificate chain in this PEM file. A syslog listener then does not
+    /// open UDP. Certificate and token files are reloaded every 10 seconds.
     pub(super) tls_certificate: Option<PathBuf>,
+    /// The PEM file with the certificate's private key.
     tls_key: Option<PathBuf>,
+    /// Require client certificates (mTLS) that are signed by a CA in this PEM file.
     tls_client_ca: Option<PathBuf>,
+    /// Not for syslog. Require `Authorization: Bearer TOKEN`, with one of the lines of this file.
     pub(super) token_file: Option<PathBuf>,
-    /// Whether a syslog record's text includes the header.
+    /// Only for syslog. Keep the header in the message.
     pub(super) raw: bool,
-    /// Whether each syslog connection starts with a PROXY protocol header.
+    /// Only for syslog. Take `peer` from the PROXY protocol header of a load balancer, with which
+    /// each TCP connection must then start. Let only that balancer reach the port.
     pub(super) proxy_protocol: bool,
+    /// The permissions of a Unix socket, such as `"0660"`. Default: writable for all users.
     socket_mode: Option<String>,
+    /// Only for syslog. `auto` uses the time in the header, and `none` the time of arrival.
+    /// Default: `auto`.
     timestamp: Option<Timestamp>,
+    /// Only for syslog. The senders' time zone, since RFC 3164 times have none. Default: `local`.
     timezone: Option<String>,
 }
 

@@ -1,7 +1,8 @@
 //! Network sources: HTTP, OTLP and syslog. The listeners of one destination share a thread.
 //!
 //! An acknowledgement means that the records are spooled. With `ack = "delivered"`, it also waits
-//! for the destination. The limits and responses are listed in `docs/sidecar-reference.md`.
+//! for the destination. Syslog and RELP cannot tell a sender that a record was rejected, so such
+//! records are acknowledged too. Plain TCP is confirmed by a clean close, and otherwise reset.
 
 mod budget;
 mod config;

@@ -26,6 +26,7 @@ mod monitoring;
 mod periods;
 mod reading;
 mod receiver;
+mod references;
 mod relay;
 mod remote;
 mod resumption;

@@ -3,6 +3,13 @@
 //! Generated decoders build the whole tree first, which can take 100 times the size of the request.
 //! This one borrows from the input, so limits apply before memory is spent. The field numbers are
 //! listed with their names in `json`; the tests compare both with `opentelemetry-proto`.
+//!
+//! An `otlp://` destination gets each record as it arrived, with these exceptions:
+//!
+//! * A missing `service.name` or `log.record.uid` is added, and an observed time if it has no time.
+//! * Entity references, and IDs of the wrong length, are omitted.
+//! * Keys that start with `logdrive.` get a leading underscore.
+//! * A body that must be split, and values below 31 levels of nesting, become strings.
 
 mod json;
 #[cfg(test)]

@@ -1,7 +1,7 @@
 //! Syslog over TCP, TLS, RELP, UDP and Unix datagram sockets.
 //!
 //! `framing`, `relp` and `header` work on bytes and do no I/O. The [`Encoder`] here turns their
-//! results into records, by the rules in `docs/sidecar-reference.md`.
+//! results into records. A message without a priority gets the level in its text.
 
 mod datagram;
 pub(crate) mod framing;
