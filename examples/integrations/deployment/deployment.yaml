@@ -27,7 +27,7 @@ spec:
       containers:
         - name: shop
           image: registry.example/shop:1
-          # Add --exit-only if the application logs through the library.
+          # Add --errors-only if the application logs through the library.
           command: [logdrive, run, --set=close.deadline=25s, --, /app/shop]
           securityContext:
             allowPrivilegeEscalation: false
