@@ -1,4 +1,5 @@
-//! Takes the recipes from docs/stores.md, and runs their commands against a test's server.
+//! Takes the recipes from docs/stores.md and examples/integrations/README.md, and runs their
+//! commands against a test's server.
 
 use std::net::SocketAddr;
 use std::path::Path;
@@ -10,7 +11,10 @@ use serde_json::Value;
 use crate::support::test_env::{TestEnv, verify_status};
 use crate::support::{REPOSITORY, wait};
 
-pub const MANUAL: &str = include_str!("../../docs/stores.md");
+pub const MANUAL: &str = concat!(
+    include_str!("../../docs/stores.md"),
+    include_str!("../../examples/integrations/README.md")
+);
 /// How each query for `verify` ends.
 const VERIFY: &str = "| logdrive verify -";
 pub const TRACE_ID: &str = "4bf92f3577b34da6a3ce929d0e0e4736";

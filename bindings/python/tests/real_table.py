@@ -1,4 +1,4 @@
-"""Java's and Python's records through Kafka and the Spark job of docs/stores.md. Only `.ci/programs` runs this."""
+"""Java's and Python's records through Kafka and the Spark job of the examples. Only `.ci/programs` runs this."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ import pytest
 from conftest import BINARY, PATIENCE_SECONDS, Programs
 from real_programs import ROOT, jar, peer, with_spark
 
-MANUAL = (ROOT / "docs" / "stores.md").read_text().split("\n## Spark and HDFS\n")[1].split("\n## ")[0]
+MANUAL = (ROOT / "examples/integrations/README.md").read_text().split("\n## Spark and HDFS\n")[1].split("\n## ")[0]
 JOB = "examples/integrations/spark/job.py"
 # The job of this release wrote only the time, the severity, the text and the batch's ID.
 RELEASE = "a54d8242"

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Copies a topic to a Parquet table that is partitioned by hour.
 
-docs/file-formats.md lists the columns.
+examples/integrations/README.md lists the columns.
 
 It reads `logdrive receive --consumers` as it reads Kafka:
 
