@@ -14,6 +14,9 @@
 //! because the producer would split it too and resend delivered parts. While the next hop has not
 //! answered, notices keep the producer from timing out. Withdrawing the relay's copy would not do,
 //! because the next hop may already have it.
+//!
+//! A relay that acknowledges from its spool keeps only 512 end-of-run markers. If more clients exit
+//! while the next hop is down, their records arrive, but `verify` can say `UNKNOWN` for them.
 
 use std::collections::{HashMap, VecDeque};
 use std::io;

@@ -53,7 +53,9 @@
 //!
 //! SASL allows one attempt per connection. A world-writable directory is refused.
 //!
-//! `docs/commands.md` lists the limits on memory and topics, and what a relay does in an outage.
+//! Duplicate detection takes up to 48 MiB of memory, and about 60 MiB more while the receiver stops
+//! and starts. A topic that was replaced at [`Options::topics_max`] starts again at offset 0. A
+//! relay replaces a topic whose latest batch has been forwarded, and forwards a late retry again.
 
 // This folder may use the lower layers, but no ring or spool directly.
 

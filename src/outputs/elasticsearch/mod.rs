@@ -7,6 +7,13 @@
 //! A data stream with a failure store diverts a document there for almost any error, including an
 //! unavailable shard, and its response does not say which. Such a record is retried with
 //! [`Flattening::AsNeeded`], and the response's duration tells whether a shard may be unavailable.
+//!
+//! A failure store keeps a copy of each failed attempt. A record that went there can be stored
+//! twice if a pipeline chooses its index or ID by its attributes.
+//!
+//! A flattened document has the record's own attributes in the string `attributes_json`. Those that
+//! the `attributes` option or the sidecar has added stay fields, unless the index rejects that too.
+//! A relay cannot tell the two kinds apart, and flattens both.
 
 mod response;
 

@@ -1,4 +1,7 @@
 //! Classifies a response by its status code.
+//!
+//! [`Reply::error`] has the rule for each code. A server without deduplication gets duplicates if
+//! it stores a part of a request and responds with an error, or if its response is lost.
 
 use crate::outputs::http::response::Response;
 use crate::outputs::session::{Answer, Fault, Rejected, Retriable, RetryHint, Scope};

@@ -7,7 +7,7 @@
 //! Sources: Java's `TransactionManager.canRetry` and `Sender`, librdkafka's
 //! `rd_kafka_handle_Produce_error`, franz-go's `sink.handleReqRespBatch`.
 //!
-//! docs/output-errors.md sums up the list below. Change both with [`ErrorCode::verdict`].
+//! Change the list below together with [`ErrorCode::verdict`].
 //!
 //! # What the sender does
 //!
@@ -52,6 +52,20 @@
 //! * 31, 35, 42 or 43, or the broker lacks InitProducerId: warns, and continues without
 //!   idempotence. After an error, asks again every 5 minutes.
 //! * Any other: asks again. Records wait, and a warning names the error.
+//!
+//! # Duplicates and order
+//!
+//! docs/kafka.md lists the usual causes of duplicates. These are the rare ones:
+//!
+//! * The client crashes while its disk fails, or the broker revokes the producer ID.
+//! * The topic is recreated, or its `max.message.bytes` is lowered, while a batch is
+//!   unacknowledged.
+//! * A service answers a repeated batch with error 46 instead of acknowledging it.
+//!
+//! The records of a key keep their order across restarts if `spool.order` is `strict`, and a single
+//! process recovers all earlier runs. They can still be reordered if the broker expires the
+//! producer ID, if the topic is recreated, or if the spools of 16 dead processes wait for a blocked
+//! partition.
 
 use std::fmt;
 

@@ -6,6 +6,9 @@
 //!
 //! Invariant: a file that can be appended to gets its lines. If rotation, reopening or the redo log
 //! is not possible, the write goes ahead without it, and a warning says so.
+//!
+//! A process that is stopped in the middle of a write holds up the file's other writers. After
+//! `chroot`, the file is rotated only if its path also exists in the new root.
 
 use std::fs;
 use std::io::{self, ErrorKind};

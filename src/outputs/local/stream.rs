@@ -4,10 +4,11 @@
 //! later redirections move its lines only to a [successor](PinnedStream::successor). On a pipe, a
 //! line that fits in one atomic write is never torn or mixed with other output.
 //!
-//! The rules for closed pipes and long lines are in `docs/sdk-reference.md`.
-//!
 //! # Edge cases
 //!
+//! * The reader closes a socket or a named pipe: the records stay in the spool.
+//! * A line exceeds 64 KiB, or goes to a socket or to a pipe that others write to: a kill or a
+//!   close timeout can tear it, and the next run repeats it directly after the fragment.
 //! * The stream is a regular file: closing the client, or switching to another file, releases the
 //!   process's POSIX locks on it.
 //! * The stream is already closed when the client opens: records wait in the spool, and commands

@@ -1,6 +1,6 @@
 //! The place that a local output writes to, and the checks of a path.
 //!
-//! The rules for owners and modes are in `docs/sdk-reference.md`.
+//! The rules for owners and modes are in the entry of the option `file.mode`.
 //!
 //! The result depends on the path:
 //!

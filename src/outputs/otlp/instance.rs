@@ -5,7 +5,10 @@
 //! a topic or a sidecar's file. So do loss reports, which have the current time even among old
 //! records.
 //!
-//! docs/output-errors.md has the resulting values, and Loki's limits.
+//! The value is the host's name, with these suffixes where they apply: `/WORKER`, `/TOPIC`, `:PATH`
+//! and `/@losses`. The records of a Kubernetes pod get a value only if one applies. A configured
+//! value gets the last three if it contains `{worker}`. Otherwise it is sent unchanged, and must
+//! belong to one process, one topic and one file.
 //!
 //! Processes get distinct worker numbers if they have the same service or `name`, and share
 //! `ring.dir`, as those of one user do by default. A new process reuses the number of one that has

@@ -1,6 +1,8 @@
 //! The OTLP/HTTP output, in protobuf.
 //!
-//! The source of each field is listed in `docs/sdk-reference.md`.
+//! The source of each field is listed in `docs/file-formats.md`. A duplicate key gets the suffix
+//! `_2`. A name without an ASCII letter or digit gets the prefix `key_`, because Loki would reject
+//! its request.
 
 mod attributes;
 mod instance;

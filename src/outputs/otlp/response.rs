@@ -4,6 +4,12 @@
 //! ExportLogsServiceResponse  1 partial_success: 1 rejected_log_records  2 error_message
 //! google.rpc.Status          2 message
 //! ```
+//!
+//! A partial success does not name the rejected records. They therefore get no dead letters, and
+//! their numbers in the loss report are approximate.
+//!
+//! Loki answers a blocked tenant with status 260, which keeps the records. If it is configured to
+//! answer with 200 instead, it discards them, and they count as delivered.
 
 use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, skip_field};
 use serde_json::Value;

@@ -6,7 +6,7 @@
 //! (*confirmed*) when the server closes its half too. If a connection ends in any other way, all
 //! its batches are sent again.
 //!
-//! The mapping of a record to a message is in `docs/sdk-reference.md`.
+//! The entry of the option `syslog.format` has the mapping of a record to a message.
 //!
 //! The client writes for up to 5 s, or until it is idle for 250 ms. It waits a second, and then
 //! closes its half of the connection while another connection takes over.

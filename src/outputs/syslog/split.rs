@@ -1,4 +1,7 @@
 //! Splits a record that does not fit one message. Nothing is left out or repeated.
+//!
+//! Each part has the full header, and a marker such as `[split@32473 id="5e1f09c2" part="1"
+//! parts="3"]`. To restore the record, concatenate the texts, and the values of each attribute.
 
 use std::collections::VecDeque;
 

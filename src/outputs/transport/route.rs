@@ -1,6 +1,6 @@
 //! Decides which servers are reached through a proxy.
 //!
-//! Exceptions have the syntax of `NO_PROXY`, which is in `docs/sdk-reference.md`.
+//! Exceptions have the syntax of `NO_PROXY`, which the entry of the option `proxy.url` describes.
 
 use std::net::IpAddr;
 

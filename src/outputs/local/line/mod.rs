@@ -6,7 +6,7 @@
 //! The batcher formats the lines of a layout or an adapter, and they are only copied here. The
 //! default line, and a layout on a terminal or in a relay, are made from the stored attributes.
 //!
-//! The rules for users are in `docs/sdk-reference.md`.
+//! The rules for users are in the entry of the option `layout`.
 
 mod default_line;
 pub(crate) mod foreign_layout;

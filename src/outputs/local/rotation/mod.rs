@@ -3,7 +3,7 @@
 //! The principal type is [`Rotation`]. `schedule` says when a file is due, `names` and `pattern`
 //! name it, `archive` rotates and deletes, and `copy` compresses.
 //!
-//! The rules for patterns are in `docs/sdk-reference.md`.
+//! The rules for patterns are in the entry of the option `rotate.pattern`.
 //!
 //! # Edge cases
 //!

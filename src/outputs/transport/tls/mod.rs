@@ -12,7 +12,8 @@
 //! * A stream that ends without `close_notify` is an error.
 //! * Dropping a session writes nothing, so a forked child cannot end its parent's connections.
 //!
-//! The algorithms and key types are listed in `docs/security.md` and `docs/sdk-reference.md`.
+//! The ciphers are AES-GCM and ChaCha20-Poly1305. The key exchange is the post-quantum hybrid
+//! X25519MLKEM768, or X25519, P-256 or P-384. A peer's RSA key may have up to 8,192 bits.
 
 use thiserror::Error;
 
