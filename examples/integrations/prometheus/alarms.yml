@@ -50,7 +50,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} could not read a log file to its end"
-          runbook_url: docs/sidecar-reference.md#following-files
+          runbook_url: docs/sidecar.md#lines-that-the-sidecar-can-miss
       - alert: LogFilesPossiblyUnread
         expr: |
           increase(logdrive_files_possibly_unread_total[5m]) > 0
@@ -60,7 +60,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} may have missed files while it was away; see its log"
-          runbook_url: docs/sidecar-reference.md#while-the-sidecar-is-stopped
+          runbook_url: docs/sidecar.md#while-the-sidecar-is-stopped
       - alert: LogRecordsRefused  # start here
         expr: |
           increase(logdrive_records_refused_total[5m]) > 0
@@ -212,7 +212,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.name }} may not have read all lines; the verifier names the hosts"
-          runbook_url: docs/sidecar-reference.md#while-the-sidecar-is-stopped
+          runbook_url: docs/sidecar.md#while-the-sidecar-is-stopped
       # A process that exits waits for 2 s.
       - alert: LogReceiversWereDown
         expr: logdrive_verify_downtime_seconds > 2

@@ -258,7 +258,7 @@ tests:
           - exp_labels: {instance: web1, name: job, severity: critical}
             exp_annotations:
               summary: "web1 could not read a log file to its end"
-              runbook_url: docs/sidecar-reference.md#following-files
+              runbook_url: docs/sidecar.md#lines-that-the-sidecar-can-miss
       - eval_time: 33m
         alertname: LogFileLost
   # A rolling upgrade, with a new verifier pod, and a job that ends.
@@ -327,7 +327,7 @@ tests:
           - exp_labels: {instance: logs1, name: sidecar, severity: warning}
             exp_annotations:
               summary: "sidecar may not have read all lines; the verifier names the hosts"
-              runbook_url: docs/sidecar-reference.md#while-the-sidecar-is-stopped
+              runbook_url: docs/sidecar.md#while-the-sidecar-is-stopped
       - eval_time: 11m
         alertname: LogReceiversWereDown
         exp_alerts:
@@ -362,7 +362,7 @@ tests:
           - exp_labels: {instance: node1, severity: warning}
             exp_annotations:
               summary: "node1 may have missed files while it was away; see its log"
-              runbook_url: docs/sidecar-reference.md#while-the-sidecar-is-stopped
+              runbook_url: docs/sidecar.md#while-the-sidecar-is-stopped
       - eval_time: 11m
         alertname: LogFiguresMissing
         exp_alerts:

@@ -40,6 +40,20 @@
 //! * A run that never reached a server leaves no evidence. So a service without a live run is
 //!   complete only up to its last end, and `outages` names the times in which that was likely.
 //! * All this follows from stored data, so a restart of the verifier changes nothing.
+//!
+//! # Limits
+//!
+//! * An outage is listed only if receivers hang for 5 seconds, or a Kafka broker for up to 35. If
+//!   the only running client hangs, that time is listed too.
+//! * Only a verifier that has read a receiver before notices that it has restarted empty. It does
+//!   not notice damage to a file that it has already read.
+//! * Without a period, the records of a retired receiver seem missing if their run has never sent a
+//!   watermark or an end.
+//! * In Kafka, the time of deleted records is estimated from the next batch of their partition, so
+//!   those of a late backlog can seem missing. So do a killed run's records, if its spool is reused
+//!   with other topics. What compaction leaves of a batch can count as another producer's.
+//! * A client without watermarks has its refused calls counted in every period since its previous
+//!   report.
 
 mod collisions;
 pub(crate) mod counts;
