@@ -8,6 +8,7 @@ import io.logdrive.internal.AppenderCore;
 import io.logdrive.internal.Environment;
 import io.logdrive.internal.EventBuffer;
 import io.logdrive.internal.Masking;
+import io.logdrive.internal.MissingUrl;
 import io.logdrive.internal.Texts;
 import java.io.UnsupportedEncodingException;
 import java.util.HashMap;
@@ -36,11 +37,20 @@ import java.util.logging.SimpleFormatter;
  * <p>The default encoding is UTF-8. {@code threadName} has no effect if another thread publishes
  * the record. Under Tomcat's JULI (tested with 9.0.1 and 11.0.29), prefixes such as
  * {@code 5app.io.logdrive.jul.LogdriveHandler} work, and a web application can name its own
- * formatter.
+ * formatter. For Tomcat's own logs, put the jar on {@code CLASSPATH} in {@code bin/setenv.sh}, because JULI
+ * does not search {@code lib/}. Then add the handler to {@code handlers} and to every key that ends in
+ * {@code .handlers} in {@code conf/logging.properties}.
  *
  * <p>Under JBoss LogManager (tested with 2.1.19 and 3.2.2), the client opens at the first record,
  * and printf arguments, the MDC, the NDC and FATAL are kept. {@code flush()} never waits there,
- * because that log manager calls it for every record.
+ * because that log manager calls it for every record. Define the handler like this, and add
+ * {@code logdrive} to {@code logger.handlers}:
+ *
+ * <pre>
+ * handler.logdrive=io.logdrive.jul.LogdriveHandler
+ * handler.logdrive.properties=url
+ * handler.logdrive.url=receivers://127.0.0.1:9092/app-logs?name=shop
+ * </pre>
  */
 public final class LogdriveHandler extends Handler {
   private static final int WARNING = Level.WARNING.intValue();
@@ -121,7 +131,7 @@ public final class LogdriveHandler extends Handler {
     attach(AppenderCore.open(url, this.options, stream, this::warn));
   }
 
-  /** Sets the destination URL. Defaults to {@code LOGDRIVE_URL}. */
+  /** Sets the destination URL. Defaults to {@code LOGDRIVE_URL}. Without either, the handler is off. */
   public void setUrl(String url) {
     reconfigure(() -> this.url = url);
   }
@@ -169,7 +179,7 @@ public final class LogdriveHandler extends Handler {
     return previous;
   }
 
-  /** Returns null if the handler is closed or its settings were refused. */
+  /** Returns null if the handler is closed, has no URL, or its settings were refused. */
   private AppenderCore core() {
     AppenderCore open = core;
     if (open != null) {
@@ -179,6 +189,10 @@ public final class LogdriveHandler extends Handler {
     synchronized (lifecycle) {
       if (isPending) {
         isPending = false;
+        if (MissingUrl.turnsOff("the handler for java.util.logging", url, options)) {
+          return null;
+        }
+
         try {
           attach(AppenderCore.open(url, options, stream, getFormatter() != null, this::warn));
         } catch (RuntimeException refused) {
@@ -208,7 +222,7 @@ public final class LogdriveHandler extends Handler {
     }
   }
 
-  /** Returns the underlying client, or null after {@link #close}. */
+  /** Returns the underlying client, or null without a URL and after {@link #close}. */
   public Client client() {
     AppenderCore open = core();
     return open == null ? null : open.client();

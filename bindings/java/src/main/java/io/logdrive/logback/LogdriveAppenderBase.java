@@ -13,6 +13,7 @@ import io.logdrive.internal.DeclaredRedaction;
 import io.logdrive.internal.Destinations;
 import io.logdrive.internal.FrameworkLevels;
 import io.logdrive.internal.Margins;
+import io.logdrive.internal.MissingUrl;
 import io.logdrive.internal.Texts;
 import java.nio.charset.Charset;
 import java.nio.charset.StandardCharsets;
@@ -80,7 +81,7 @@ public abstract class LogdriveAppenderBase<E> extends UnsynchronizedAppenderBase
     return false;
   }
 
-  /** Sets the destination URL. Defaults to {@code LOGDRIVE_URL}. */
+  /** Sets the destination URL. Defaults to {@code LOGDRIVE_URL}. Without either, the appender is off. */
   public void setUrl(String url) {
     this.url = url;
   }
@@ -118,7 +119,7 @@ public abstract class LogdriveAppenderBase<E> extends UnsynchronizedAppenderBase
     encoder = wrapper;
   }
 
-  /** Returns the underlying client, or null unless the appender is running. */
+  /** Returns the underlying client, or null if the appender is stopped or has no URL. */
   public io.logdrive.Client client() {
     AppenderCore open = core;
     return open == null ? null : open.client();
@@ -140,7 +141,7 @@ public abstract class LogdriveAppenderBase<E> extends UnsynchronizedAppenderBase
       return;
     }
 
-    if (lacksPropertiesInBootstrap()) {
+    if (lacksPropertiesInBootstrap() || MissingUrl.turnsOff("appender '" + getName() + "'", url, options)) {
       // Without a core it ignores events, of which Logback would warn if it were not started.
       super.start();
       return;

@@ -1,6 +1,7 @@
 package io.logdrive.spring;
 
 import io.logdrive.internal.DeclaredRedaction;
+import io.logdrive.internal.MissingUrl;
 import java.util.Map;
 import org.springframework.boot.context.event.ApplicationEnvironmentPreparedEvent;
 import org.springframework.boot.context.logging.LoggingApplicationListener;
@@ -9,7 +10,8 @@ import org.springframework.core.Ordered;
 
 /**
  * Applies {@code logdrive.redact} and {@code logdrive.redact.detect} to the appenders in the application's logging
- * configuration. Boot finds it in {@code spring.factories}.
+ * configuration, and keeps one without a URL from being {@linkplain MissingUrl#setError replaced}. Boot finds it in
+ * {@code spring.factories}.
  */
 public final class RedactionListener implements ApplicationListener<ApplicationEnvironmentPreparedEvent>, Ordered {
   /** Called by Spring Boot. */
@@ -23,6 +25,8 @@ public final class RedactionListener implements ApplicationListener<ApplicationE
 
   @Override
   public void onApplicationEvent(ApplicationEnvironmentPreparedEvent event) {
+    MissingUrl.setError(Settings.of(event.getEnvironment()) != null);
+
     Map<String, String> options = Settings.redaction(event.getEnvironment());
     // A context without them, such as Spring Cloud's, shares the appenders of the one that has them.
     if (!options.isEmpty()) {

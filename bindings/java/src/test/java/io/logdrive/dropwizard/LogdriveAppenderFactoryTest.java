@@ -1,6 +1,7 @@
 package io.logdrive.dropwizard;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertNull;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
@@ -12,6 +13,8 @@ import com.fasterxml.jackson.databind.ObjectMapper;
 import io.dropwizard.jackson.DiscoverableSubtypeResolver;
 import io.dropwizard.logging.common.AppenderFactory;
 import io.dropwizard.logging.common.filter.NullLevelFilterFactory;
+import io.dropwizard.logging.common.filter.ThresholdLevelFilterFactory;
+import io.logdrive.logback.LogdriveAppender;
 import java.util.Map;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
@@ -54,6 +57,16 @@ class LogdriveAppenderFactoryTest {
     Exception refused = assertThrows(JsonProcessingException.class, () -> withSettings(member));
 
     assertTrue(refused.getMessage().contains(reason), refused::getMessage);
+  }
+
+  @Test
+  void withoutAUrlTheAppenderIsOff() throws Exception {
+    LogdriveAppenderFactory<ILoggingEvent> factory = parse("{\"type\": \"logdrive\"}");
+
+    var appender = (LogdriveAppender) factory.build(new LoggerContext(), "shop", null, new ThresholdLevelFilterFactory(), null);
+
+    assertTrue(appender.isStarted());
+    assertNull(appender.client());
   }
 
   @Test

@@ -295,7 +295,7 @@ class LogdriveAppenderTest {
   void aWrongConfigurationLeavesTheApplicationRunning() throws Exception {
     assertNull(configure("receivers://h:1/t?codecc=lz4", "", ""));
     logger.info("nowhere");
-    assertNull(configure("", "", ""));
+    assertNull(configure("", "", "").client());
   }
 
   @Test

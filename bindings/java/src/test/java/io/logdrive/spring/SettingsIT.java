@@ -7,8 +7,10 @@ import static org.junit.jupiter.api.Assertions.assertNull;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
+import ch.qos.logback.classic.LoggerContext;
 import com.fasterxml.jackson.databind.JsonNode;
 import com.fasterxml.jackson.databind.ObjectMapper;
+import io.logdrive.logback.LogdriveAppender;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
@@ -19,6 +21,8 @@ import java.util.Map;
 import java.util.Set;
 import java.util.stream.Collectors;
 import org.junit.jupiter.api.Test;
+import org.springframework.boot.SpringApplication;
+import org.springframework.boot.context.event.ApplicationEnvironmentPreparedEvent;
 import org.springframework.core.env.MapPropertySource;
 import org.springframework.core.env.StandardEnvironment;
 
@@ -52,6 +56,23 @@ class SettingsIT {
 
   private static Map<String, String> options(String... properties) {
     return settings(List.of(URL), List.of(properties)).options();
+  }
+
+  private static boolean startsWithoutAUrl(String... properties) {
+    var event = new ApplicationEnvironmentPreparedEvent(null, new SpringApplication(), new String[0], environment(List.of(properties)));
+    new RedactionListener().onApplicationEvent(event);
+
+    LogdriveAppender appender = new LogdriveAppender();
+    appender.setContext(new LoggerContext());
+    appender.start();
+    return appender.isStarted();
+  }
+
+  @Test
+  void aDeclaredAppenderWithoutAUrlIsAnErrorOnlyBesideTheProperty() {
+    assertFalse(startsWithoutAUrl(URL));
+    assertTrue(startsWithoutAUrl(URL, "logging.logdrive.enabled=false"));
+    assertTrue(startsWithoutAUrl());
   }
 
   @Test
