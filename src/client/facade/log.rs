@@ -3,8 +3,40 @@
 //! ```no_run
 //! let client = logdrive::Client::open("receivers://localhost:9092/app-logs?name=shop")?;
 //! let bridge = logdrive::facade::log::Bridge::new(&client);
-//! bridge.with_env("RUST_LOG").install(log::LevelFilter::Info)?;
+//! let _guard = bridge.with_env("RUST_LOG").install(log::LevelFilter::Info)?;
 //! log::info!(path = "/cart", status = 200; "request served");
+//! # Ok::<(), Box<dyn std::error::Error>>(())
+//! ```
+//!
+//! # Keeping env_logger's console
+//!
+//! `log` has only one global logger, so install one that calls both:
+//!
+//! ```no_run
+//! use log::{Log, Metadata, Record};
+//! use logdrive::facade::log::Bridge;
+//!
+//! struct Both(env_logger::Logger, Bridge);
+//!
+//! impl Log for Both {
+//!     fn enabled(&self, metadata: &Metadata) -> bool {
+//!         self.0.enabled(metadata)
+//!     }
+//!     fn log(&self, record: &Record) {
+//!         if self.0.matches(record) {
+//!             self.0.log(record);
+//!             self.1.log(record);
+//!         }
+//!     }
+//!     fn flush(&self) {
+//!         self.1.flush();
+//!     }
+//! }
+//!
+//! let client = logdrive::Client::open("receivers://localhost:9092/app-logs?name=shop")?;
+//! let console = env_logger::Logger::from_default_env();
+//! log::set_max_level(console.filter());
+//! log::set_boxed_logger(Box::new(Both(console, Bridge::new(&client))))?;
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 

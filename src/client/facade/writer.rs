@@ -35,6 +35,8 @@ thread_local! {
 ///
 /// With the feature `tracing`, it is also a `MakeWriter` that keeps each event's level. With
 /// `log`, install the formatter with `facade::log::install_formatter` to keep the levels.
+/// env_logger takes the writer as `Target::Pipe(Box::new(writer))`, and fern's `chain` as a
+/// `Box<dyn Write + Send>`.
 ///
 /// ```
 /// use std::io::Write;

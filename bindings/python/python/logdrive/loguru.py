@@ -41,7 +41,10 @@ class Sink:
 
     A file or stream without a `layout` gets exactly loguru's output. For other destinations, bound
     values and exception details become attributes with `format="{message}"`. Any other format may
-    hide data, so only its output is sent.
+    hide data, so only its output is sent. With `{message}`, a patcher must mask `record["extra"]` too.
+
+    `diagnose=False` keeps local variables out of tracebacks. To pass `logger` to a worker that is not
+    forked, add the sink with `enqueue=True` and loguru's `context`.
     """
 
     def __init__(self, target: Logger | str | PathLike[str] | TextIO | None = None, **options: Any) -> None:

@@ -12,6 +12,11 @@
 
 To send rendered output instead, replace `to_attributes` with a renderer such as `JSONRenderer`. A
 file or stream gets exactly its line.
+
+If structlog already writes through `logging`, use `logdrive.follow`, or a `logdrive.Handler` without a
+formatter. The keys of `wrap_for_formatter`'s events then become attributes, and the message is `event`,
+`message` or `msg`. For such a handler, mask secrets in `structlog.configure`, because the processors of
+another handler's formatter do not apply.
 """
 
 from __future__ import annotations

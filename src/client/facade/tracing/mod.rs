@@ -38,6 +38,7 @@
 //! verbose level of the reloadable one.
 //!
 //! In tracing-subscriber, an empty `Vec` of layers disables all other layers, so use `None`.
+//! Add each layer with `with`, because `and_then` applies one layer's level to both.
 //!
 //! A layer that accepts more events than another can change that one's output, and logdrive accepts
 //! everything by default. Logging or `log_enabled!` in an event's arguments can then hide the event

@@ -62,17 +62,21 @@ def follow(url: str | None = None, *, required: bool = True, **options: Any) -> 
 
     The workers of `multiprocessing` follow too, with any start method. One that is not forked begins
     after it has imported the main module, and lacks an `on_warning` that is no module-level function. Its
-    own first call ignores what it has inherited.
+    own first call ignores what it has inherited. Its `SocketHandler` leaves records to the process that reads
+    them, so a record that the worker also prints may arrive twice. During an outage, it leaves its records to
+    its parent, and warns if that has not logged yet.
 
     The first handler or sink of loguru that writes a record decides what is sent, after its filters. With a plain
     `logging.Formatter`, that is the message with its extras and exception. Any other formatter may hide
     data, and so may loguru's format. The server then gets the message, the exception and the extras that the line
     shows unchanged. If the line changes the message, it takes its place. The members of a JSON line
     become the attributes. What a handler or sink changes while it writes is not seen, nor is a `handle`
-    that replaces the standard one.
+    that replaces the standard one. A message's arguments are formatted a second time, so their `__str__` runs twice.
+    loguru's tracebacks are sent without the values of variables, unless its sink leads to a handler of `logging`.
 
     `extras=True`, or the option `follow.fields`, adds the extras that neither the line nor its format
-    names. `extras=False` sends such a line whole, and no extras.
+    names, except to an event of structlog or behind a format function of loguru. `extras=False` sends such a
+    line whole, and no extras.
 
     A record is left to a `Handler` that sends it to the same address, spelled alike, and loguru's calls are left
     to such a sink. The handlers of Sentry, OpenTelemetry, Dask's dashboard, pytest and Django's error mail count
@@ -85,6 +89,7 @@ def follow(url: str | None = None, *, required: bool = True, **options: Any) -> 
 
     The exceptions of threads are not sent if a later `threading.excepthook` does not call the earlier one.
     Nor are those of greenlets, `atexit`, `__del__`, or a `Process` that calls `follow` only in its `run`.
+    The text of `sys.exit` is not sent either.
     """
     current = _current()
     is_first_call = current is None or current._is_inherited
@@ -122,7 +127,10 @@ def _is_unused_late_start(follower: Follower) -> bool:
 
 
 def start_from_variable() -> None:
-    """Runs at the import, often at the interpreter's start. The client opens later, when the program is known."""
+    """Runs at the import, often at the interpreter's start. The client opens later, when the program is known.
+
+    That is at its first handler or record, or at the exit of a script that imports `logging`.
+    """
     global _of_variable
     url = _environment.variable(_VARIABLE)
     if not url or _observing.follower is not None:

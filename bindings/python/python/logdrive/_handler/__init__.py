@@ -38,6 +38,8 @@ class Handler(_native.RecordHandler, logging.Handler):
 
     `target` is a client, one of its streams or a URL, and defaults to `LOGDRIVE_URL`. For a URL the
     handler opens a client with `options`, which it shares with the handlers that have the same ones.
+    An option's name has underscores for dots, also as a key in `dictConfig`. A client that you pass keeps
+    its own options, so by default it writes all lines in the background.
 
     It also takes the arguments of `StreamHandler`, `FileHandler`, `WatchedFileHandler`,
     `RotatingFileHandler` and `TimedRotatingFileHandler`, by name or by position, and then has their
@@ -51,7 +53,8 @@ class Handler(_native.RecordHandler, logging.Handler):
     pipe, even for a non-blocking one. The URLs `stdout://` and `stderr://` never wait for a reader, and
     neither do the process's own standard streams with `direct_writes=False`. Lines that belong to no
     call, such as a rate limit's summary, go to the descriptor of standard output if that is the
-    stream, and otherwise to that of standard error.
+    stream, and otherwise to that of standard error. pytest's `capsys` sees the lines of a stream, but not
+    those of these URLs.
 
     An ERROR and all lines before it are in the handler's files when its call returns, unless
     `flush_on` or `direct_writes=False` is set.
@@ -61,9 +64,15 @@ class Handler(_native.RecordHandler, logging.Handler):
     `format` may hide data, so extras and exception details are then omitted. Set `extras` to True
     or False to decide explicitly. A formatter appends the traceback to the message, so there is no
     `exception.stacktrace`. The other exception details remain only with the format `%(message)s`.
+    `logging.basicConfig(handlers=...)` always sets a formatter, so give it that format.
+
+    A record for a server or a typed format gets the `trace_id` and `span_id` of the current OpenTelemetry
+    span, except with RFC 3164. `WARNING` and `CRITICAL` appear as `WARN` and `FATAL`, and in a typed
+    format a custom level adds `level_name`.
 
     With a formatter, a file or stream without a `layout` gets the same bytes as from a
-    `logging.FileHandler` with this `encoding` (default: UTF-8), `errors` and `terminator`.
+    `logging.FileHandler` with this `encoding` (default: UTF-8), `errors` and `terminator`, except that
+    a character which the encoding lacks is escaped. For a server, the formatter's line is the message.
 
     Oversized records are truncated. Formatting errors and refused records go to `handleError`;
     refusals are reported once a minute per reason.

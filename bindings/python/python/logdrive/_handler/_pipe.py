@@ -2,6 +2,9 @@
 
 Any process that shares a pipe, terminal or socket can make it non-blocking at any time, as Node.js
 does. Python's text streams then discard what does not fit, and unbuffered ones raise no error.
+
+A console that is a wrapper, as from `codecs`, translates newlines or has a byte order mark can still
+lose lines on a full non-blocking pipe, as `StreamHandler` does.
 """
 
 from __future__ import annotations

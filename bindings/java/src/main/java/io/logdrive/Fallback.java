@@ -16,7 +16,7 @@ import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 import java.util.stream.Collectors;
 
-/** Handles records without the native library: prints them, or keeps them for {@code memory://}. */
+/** Handles records without the native library: prints them, or keeps them for {@code memory://}. It runs no detector. */
 final class Fallback {
   /** Bypasses {@code System.err}, which some applications redirect to their loggers. */
   private static final PrintStream OUT = new PrintStream(new FileOutputStream(FileDescriptor.err), true);

@@ -10,7 +10,14 @@ import java.util.Map;
 import java.util.TimeZone;
 import java.util.function.ToLongBiFunction;
 
-/** Opens clients: {@code Logdrive.open("receivers://localhost:9092/app-logs?name=shop")}. */
+/**
+ * Opens clients: {@code Logdrive.open("receivers://localhost:9092/app-logs?name=shop")}.
+ *
+ * <p>The native library is extracted to a temporary directory, which {@code -Dlogdrive.library.dir} can choose. With
+ * {@code -Xcheck:jni}, ignore the warning about its SIGBUS handler, or set {@code spool.sigbus_guard=false}. On the
+ * module path, pass {@code --add-modules io.logdrive} if only a configuration file names the jar. The jar has
+ * GraalVM's metadata, but has not been run in a native image.
+ */
 public final class Logdrive {
   private static final int ERROR_BYTES = 2048;
 

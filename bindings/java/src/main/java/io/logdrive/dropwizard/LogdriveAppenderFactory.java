@@ -29,7 +29,13 @@ import java.util.Map;
  * For the request log, it builds a {@link LogdriveAccessAppender}, which sends each line at INFO.
  *
  * <p>Unlike Dropwizard's own appenders, these are not behind a queue, which would drop records in a burst
- * and lose them in a crash. The settings of that queue are therefore refused.
+ * and lose them in a crash. The settings of that queue are therefore refused. {@code threshold},
+ * {@code filterFactories}, {@code timeZone} and {@code includeCallerData} apply as usual. An invalid setting fails the
+ * command, but {@code check} does not open the request log. A shaded jar must merge {@code META-INF/services}.
+ *
+ * <p>With Dropwizard 2, or to keep a {@code logback.xml}, declare a {@link LogdriveAppender} in that file. Set the
+ * {@code type} of {@code logging} and of {@code server.requestLog} to {@code external}, and override the application's
+ * {@code bootstrapLogging()} with an empty method.
  *
  * @param <E> the event type
  */
@@ -48,7 +54,7 @@ public final class LogdriveAppenderFactory<E extends DeferredProcessingAware> ex
     return url;
   }
 
-  /** Sets the destination URL. Defaults to {@code LOGDRIVE_URL}. */
+  /** Sets the destination URL. Defaults to {@code LOGDRIVE_URL}. Without either, the appender is off. */
   @JsonProperty
   public void setUrl(String url) {
     this.url = url;
@@ -72,7 +78,7 @@ public final class LogdriveAppenderFactory<E extends DeferredProcessingAware> ex
     return options;
   }
 
-  /** Sets client options, which override those in the URL. */
+  /** Sets client options, which override those in the URL. Quote {@code "off"}, which YAML otherwise reads as false. */
   @JsonProperty
   public void setOptions(Map<String, String> options) {
     // YAML reads a key without entries as null.

@@ -16,7 +16,13 @@ import java.util.function.Function;
  * Finds the appenders of an application that mask data, and tells what they show of an event. Not API.
  *
  * <p>logdrive's appender gets each event from its logger and runs their formatters itself. It therefore does not
- * depend on their queues, and sends an event once however many of them write it.
+ * depend on their queues, and sends an event once however many of them write it. The formatters run a few more times
+ * for each record, on the calling thread, so a counter in their output skips numbers.
+ *
+ * <p>An appender masks if it has a replacement that can remove letters or digits; a converter, layout or encoder that
+ * is not from the framework, Logstash or Elastic; a list of members to include or exclude; or a wrapper that rewrites.
+ * A pattern that only omits or shortens parts does not. A non-additive logger whose appenders mask nothing is masked
+ * like the root logger.
  *
  * @param <E> the event type
  */

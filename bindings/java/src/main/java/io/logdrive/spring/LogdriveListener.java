@@ -32,6 +32,27 @@ import org.springframework.util.ClassUtils;
  *
  * <p>If another appender masks data, only what that one shows is sent. If {@code logging.logdrive.follow} names
  * an appender, its whole output is sent instead, and with {@code none} the root logger's events as they are.
+ * The followed appender's encoder runs twice for each record, and the server also gets its colour codes and
+ * character set. It cannot be a {@code SiftingAppender} or have its own {@code append} method, and what a queue
+ * before it drops is not sent.
+ *
+ * <ul>
+ *   <li>A placeholder that Spring cannot resolve fails the start in {@code logdrive.redact} or a directory.
+ *       Elsewhere it is used as plain text, with a warning.
+ *   <li>All contexts of a JVM share the appender, and the newest open one that sets a URL or turns it off decides.
+ *       A child context cannot turn off the delivery of its parent or a sibling.
+ *   <li>An appender in XML is needed for an encoder, {@code location} or {@code mdcKey}. It does not follow what
+ *       others mask. It adds {@code logdrive.redact} and {@code logdrive.redact.detect} to its own lists. Pass it other
+ *       properties, even {@code logdrive.url}, with {@code <springProperty>} or Log4j's {@code spring} lookup.
+ *   <li>The records of Spring Cloud's bootstrap context, and of a training run with
+ *       {@code -Dspring.context.exit=onRefresh}, are not sent.
+ *   <li>While a service reconfigures its logging, what other threads log can be lost, and a warning appears. If code
+ *       changes the appenders or loggers, logdrive follows or warns within a second. Until then, the affected
+ *       records are not sent, or a new mask does not apply.
+ * </ul>
+ *
+ * <p>For an executable jar that you do not build, run
+ * {@code java -Dloader.path=logdrive.jar -cp app.jar org.springframework.boot.loader.launch.PropertiesLauncher}.
  */
 public final class LogdriveListener implements ApplicationListener<SpringApplicationEvent>, Ordered {
   private static final String METERS_BEAN = "io.logdrive.spring.meters";
