@@ -17,7 +17,6 @@ const GETTING_STARTED: &str = include_str!("../../../docs/getting-started.md");
 const SDK: &str = include_str!("../../../docs/sdk.md");
 const LOCAL_OUTPUTS: &str = include_str!("../../../docs/local-outputs.md");
 const GUARANTEES: &str = include_str!("../../../docs/guarantees.md");
-const LANGUAGES: &str = include_str!("../../../docs/languages.md");
 const MINIMAL_RUST: &str = include_str!("../../../examples/rust/minimal.rs");
 const MINIMAL_CPP: &str = include_str!("../../../examples/cpp/minimal.cpp");
 const DAEMON: &str = include_str!("../../../examples/c/daemon.c");
@@ -63,12 +62,10 @@ fn the_c_program_of_the_guide_logs_its_lines() {
 #[test]
 fn the_excerpts_of_the_manual_are_those_of_the_daemon() {
     let is_excerpt = |block: &&str| !block.contains("int main");
-    for page in [GUIDE, LANGUAGES] {
-        let excerpts = Vec::from_iter(blocks(page, "c").into_iter().filter(is_excerpt));
-        assert!(!excerpts.is_empty());
-        for excerpt in excerpts {
-            assert!(DAEMON.contains(excerpt), "{excerpt}");
-        }
+    let excerpts = Vec::from_iter(blocks(GUIDE, "c").into_iter().filter(is_excerpt));
+    assert!(!excerpts.is_empty());
+    for excerpt in excerpts {
+        assert!(DAEMON.contains(excerpt), "{excerpt}");
     }
 }
 

@@ -20,7 +20,7 @@ EXAMPLES = PACKAGE.parent.parent / "examples" / "python"
 
 
 def blocks(language: str) -> list[str]:
-    text = (PACKAGE / "README.md").read_text() + (DOCS / "languages.md").read_text()
+    text = (PACKAGE / "README.md").read_text()
     return re.findall(rf"```{language}\n(.*?)```", text, re.DOTALL)
 
 

@@ -1,4 +1,4 @@
-// .ci/java-frameworks appends the recipe of docs/languages.md.
+// .ci/java-frameworks appends the recipe of bindings/java/README.md.
 plugins {
     application
     id("com.gradleup.shadow") version "9.6.1"
