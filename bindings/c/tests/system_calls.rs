@@ -1,4 +1,4 @@
-//! Traces a program, and checks what the manual says about the library's system calls.
+//! Traces a program, and checks the library's system calls and the example seccomp profile.
 #![allow(clippy::unwrap_used, reason = "helpers of tests are tests")]
 
 mod support;
@@ -32,13 +32,14 @@ fn trace(program: &Path, arguments: &[&str]) -> Vec<String> {
 
 #[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
 #[test]
-fn the_manual_lists_every_system_call_that_a_seccomp_filter_must_allow() {
-    let page = fs::read_to_string(support::root().join("docs/sdk-reference.md")).unwrap();
-    let section = page.split("\n## ").find(|it| it.starts_with("System calls")).unwrap();
-    // The other rows apply only under their conditions.
-    let is_needed = |row: &&str| row.starts_with('|') && !row.contains("token_command");
-    let rows = section.lines().filter(is_needed);
-    let mut allowed = BTreeSet::from_iter(rows.flat_map(|row| row.split('`').skip(1).step_by(2)));
+fn the_example_profile_lists_every_system_call_that_a_seccomp_filter_must_allow() {
+    let path = support::root().join("examples/integrations/seccomp/logdrive.json");
+    let profile: serde_json::Value = serde_json::from_slice(&fs::read(path).unwrap()).unwrap();
+    let groups = profile["syscalls"].as_array().unwrap().iter();
+    // No traced client has a token command.
+    let needed = groups.filter(|it| !it["comment"].as_str().unwrap().contains("token_command"));
+    let names = needed.flat_map(|group| group["names"].as_array().unwrap());
+    let mut allowed = BTreeSet::from_iter(names.map(|name| name.as_str().unwrap()));
     allowed.extend(OF_THE_PROGRAM);
     allowed.insert(UNREAD);
 
