@@ -43,7 +43,7 @@ An option can come from any of these sources. Later ones in the table override e
 
 | Source | Example |
 |---|---|
-| OpenTelemetry variables; see docs/stores.md | `OTEL_SERVICE_NAME=shop` |
+| [OpenTelemetry variables](#opentelemetry-variables) | `OTEL_SERVICE_NAME=shop` |
 | TOML file, up to 1 MiB | `spool.bytes_max = "4GiB"` |
 | Environment | `LOGDRIVE_SPOOL_BYTES_MAX=4GiB` |
 | URL | `kafka://broker/app?name=shop&spool.bytes_max=4GiB` |
@@ -53,11 +53,11 @@ A file is read only on request: by `Config::load_file` in Rust, `logdrive_config
 `load_file` in C++. Python, Java and the commands do not read such a file. A configuration object
 ignores the environment until you call its `load_environment`.
 
-`destination.NAME` and `destination.NAME.OPTION` add destinations; see docs/local-outputs.md.
-
 Most values are validated when they are set. Layouts, patterns, time zones and conflicts between
 options are checked when the client opens.
-Variables that Kubernetes creates for a Service named `logdrive*` are ignored.
+An unknown `LOGDRIVE_*` variable causes a warning. If it resembles a TLS, SASL or redaction option,
+the client does not open. Variables that Kubernetes creates for a Service named `logdrive*` are
+ignored.
 
 An empty variable counts as unset, except that an empty `LOGDRIVE_DESTINATION_NAME` removes that
 destination. A variable whose value is in quotes causes a warning, and is used without them.
@@ -71,7 +71,7 @@ The schemes and default ports are `kafka` and `receivers` (9092), `elasticsearch
 are `file:///PATH`, `stdout://` and `stderr://`.
 
 A network URL needs a topic and 1 to 256 hosts, with IPv6 addresses in brackets. The HTTP outputs
-also accept endpoint URLs without a topic; see docs/stores.md. The path and parameters are
+also accept [endpoint URLs](#http-urls) without a topic. The path and parameters are
 percent-decoded, and `+` is literal. Credentials are not allowed.
 
 The URL can also come from `LOGDRIVE_URL`, or from `url` in a file. The other entries of that source
@@ -87,6 +87,61 @@ only if the two URLs
 share a host and port. A warning names those that it does not inherit. Options that are set outside
 a URL apply to any URL, and such a credential also keeps the replaced URL's user name and
 `sasl.insecure_cleartext`.
+
+### HTTP URLs
+
+| URL | Request |
+|---|---|
+| `http://host/logs` | JSON lines to `/logs`, and other topics to their own paths |
+| `http://host/a/b` | JSON lines of all topics to `/a/b` |
+| `http://host/v1/logs`, `http://host/otlp/v1/logs` | OTLP to that path |
+| `otlp://host/a/b` | OTLP to `/a/b/v1/logs` |
+| `elasticsearch://host/a/shop` | The index `shop` through `/a/_bulk` |
+
+With `+https` or `+http`, as in `otlp+https://`, the default port is 443 or 80. For JSON lines, a
+path that is a single segment of letters, digits, `.`, `_` and `-` is the topic. With any other
+path, `topic=` names the service or index. Elasticsearch's index name is lower-cased.
+
+Query parameters that are not logdrive options go to the server. One that resembles an option causes
+an error, unless you put it in `http.query`.
+
+### Additional destinations
+
+`destination.NAME=URL` adds a destination, and `destination.NAME.OPTION` sets one of its options;
+docs/local-outputs.md has an example. The name has up to 32 of the characters `a-z`, `0-9` and `-`.
+An empty URL removes the destination, and `memory://` as the main URL replaces them all.
+
+| Option | In an additional destination |
+|---|---|
+| `level` | It takes one severity, which may be more verbose than the client's. It then overrides the client's rules for loggers, except `off`. Without it, the destination follows the client's level. |
+| `redact`, `redact.detect` | It adds to the client's list. A record that is formatted or truncated in the call may be redacted for all destinations. |
+| `format`, `attributes`, `time_zone`, `file.mode`, and options for batches and the spool | They are inherited unless set. So is an explicit `record.origin`, except by a local output with `format=text`. |
+| The topic, `layout`, `rotate.*`, `spool.order`, `adoption.former_hosts`, and options for protocols, connections and credentials | They are never inherited. |
+| `name`, `ring.*`, other `record.*`, `recorder`, `template`, `console`, `poll.wake`, `spool.sigbus_guard`, and options for exit, warnings and live control | The client's apply, and cannot be set for one destination. |
+
+If one destination has a typed format, adapters capture types, locations and trace IDs for all, and
+text formats show them as attributes. The same holds for trace IDs if one is a server. Flush and
+close wait for all destinations, and add up their losses.
+
+`ship` and `doctor` take these options as arguments, but not from the environment, except for
+`doctor --send` without a URL.
+
+### OpenTelemetry variables
+
+| Variable | Effect |
+|---|---|
+| `OTEL_EXPORTER_OTLP_ENDPOINT` | It is the destination if there is no URL, or the URL is `otlp://`. If it is unusable, a client without a URL warns and writes to standard error, while `otlp://` and the commands fail. |
+| `OTEL_LOGS_EXPORTER=none`, `OTEL_SDK_DISABLED=true` | A client without a URL warns, and writes to standard error instead of that endpoint. |
+| `OTEL_EXPORTER_OTLP_PROTOCOL` | `grpc` makes the endpoint unusable. Requests are always `http/protobuf`. |
+| `..._HEADERS` | It adds to `http.headers`. |
+| `..._CERTIFICATE`, `..._CLIENT_CERTIFICATE`, `..._CLIENT_KEY` | They set `tls.ca_file`, `tls.certificate_file` and `tls.key_file`. |
+| `..._TIMEOUT`, `..._COMPRESSION` | They set `acknowledgement.deadline` and `codec`. |
+| `OTEL_SERVICE_NAME` | It sets `service.name`, unless an OTLP URL has a topic. Except in OTLP and `format=otel`, a `name` comes first. |
+| `OTEL_RESOURCE_ATTRIBUTES` | It adds to `attributes` wherever `record.origin` is on, and always in OTLP and `format=otel`. |
+
+`OTEL_EXPORTER_OTLP_LOGS_*` overrides the general variable. The exporter's variables apply only if
+the destination's scheme, host, port and path equal the endpoint's, without `standby` or
+`discovery`.
 
 ### Values
 
