@@ -3,7 +3,7 @@
 //! Each destination has a `Config` of its own. It inherits how records are encoded and spooled,
 //! but nothing about connections, so that credentials never reach another server.
 //!
-//! The rule for each option is in `docs/sdk-reference.md`.
+//! The rule for each option is in `docs/configuration.md`.
 
 use crate::config::URL;
 use crate::config::error::{ConfigError, excerpt};

@@ -3,7 +3,7 @@
 //! A path that is a valid topic name is the topic, as for every other output. Any other path is
 //! the server's endpoint.
 //!
-//! The forms of URL are listed in `docs/stores.md` and `docs/sdk-reference.md`.
+//! The forms of URL are listed in `docs/configuration.md`.
 
 use percent_encoding::percent_encode_byte;
 

@@ -7,6 +7,10 @@
 //!
 //! A round lasts for as many slices as it needs. Its end depends on no clock, so a record with a
 //! wrong time waits for one round at most. Event times that callers supply play no part.
+//!
+//! The stamps come from the processor's counter, which must agree between cores and advance between
+//! the two calls. That was tested only on an Intel Xeon. An Arm processor may read its counter
+//! early, and so swap two calls that were made under one mutex.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;

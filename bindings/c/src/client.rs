@@ -230,6 +230,13 @@ pub extern "C" fn logdrive_dump(client: *mut ClientHandle) -> i32 {
 /// not async-signal-safe. It also fails if this process cannot use the directories that make its
 /// records durable. On failure, `error` (optional) receives the reason, and the client stays open.
 ///
+/// A change of user begins a new run. The statistics restart, the flight recorder starts empty, and
+/// records of one Kafka key can be reordered across the change. Earlier records that are
+/// undelivered at the exit wait until the program next starts as root. Without this call, the
+/// client notices the change within a second. If the new user may not write to ring.dir, the client
+/// uses that user's default directory. Without any writable directory, as after chroot, a crash can
+/// lose its records.
+///
 /// # Safety
 /// `error` has `error_size` bytes.
 #[unsafe(no_mangle)]

@@ -4,13 +4,17 @@
 //! calls on. So each adapter registers its framework, applies the level to it, and says whether
 //! that has worked.
 //!
-//! The rules for users are in `docs/control.md` and `docs/sdk-reference.md`.
+//! The rules for users are in `docs/control.md`.
 //!
 //! These rules apply to a temporary level too:
 //!
 //! * A descendant of the logger has its own level: it is lowered too.
 //! * The application has turned a logger off: it changes only if a rule has its exact name, and
 //!   never in spdlog and Quill.
+//! * The application sets a different level meanwhile: that level wins, and stays. Outside Python's
+//!   `logging`, a temporary level that is stricter keeps filtering our outputs until it ends.
+//! * The application has dropped a spdlog logger that had logged: the command may report it as
+//!   unregistered, although the change applies to the others.
 //! * A call goes directly to a Python or Java client: rules match its attribute `logger`.
 //! * A forked child logs only through a C++ or Rust framework: the change reaches it once it has
 //!   logged a record.

@@ -49,6 +49,11 @@
 //!
 //! A report that every topic rejects remains only as a dead letter, and counts as `rejected`. In
 //! Kafka, each report has a key of its own, so that a compacted topic keeps it.
+//!
+//! A report can overstate the loss if its process has crashed while the disk failed, or if a
+//! blocked topic has delayed an earlier report. The number of records in corrupt or erased rings is
+//! unknown, so `lost_total` omits them. A client that still cannot start at the exit only warns of
+//! its refused calls.
 
 mod causes;
 pub(crate) mod ends;

@@ -7,6 +7,9 @@
 //! Each slot names the ancestors of its process. They thus know which orphans to wait for,
 //! whether they were left to it, given up or cut off by a kill. A flush or close fails if any of
 //! their records remain.
+//!
+//! If the heir is killed or calls `exec`, those records stay in the spool. `verify` then reports
+//! its run as UNKNOWN, unless that has never reached the server.
 
 use std::cmp::Reverse;
 use std::panic::{AssertUnwindSafe, catch_unwind};

@@ -24,6 +24,9 @@
 //!
 //! Each destination has its own name for slots. It also adopts those under the client's other names
 //! whose server it has taken over, unless their run had that server in another destination too.
+//!
+//! Recovery normally works on a full disk. It waits for free space if the disk uses btrfs or holds
+//! `state.dir`, or if shared memory is full too. On a read-only disk, it waits for write access.
 
 pub(crate) mod adoption;
 mod crash_report;

@@ -12,7 +12,7 @@
 //!
 //! Invariant: a client's arena and spool never exceed the limits computed here.
 //!
-//! The resulting defaults are in `docs/configuration.md` and `docs/sdk-reference.md`.
+//! The resulting defaults are in `docs/configuration.md`.
 
 use std::path::Path;
 use std::sync::Arc;

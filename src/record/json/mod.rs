@@ -1,7 +1,12 @@
 //! Records as JSON documents, and the encoding of single values.
 //!
-//! docs/file-formats.md specifies the documents: their field names, their types, and the renaming
-//! of attributes that an index would reject.
+//! docs/file-formats.md specifies the documents' field names and types. In `otel` and `ecs`, names
+//! that an index would reject are changed:
+//!
+//! * A map named like a built-in object joins it, so `host={"ip": …}` becomes `host.ip`.
+//! * A scalar named like one, or like a metadata field, gets a prefix: `_error`, `__id`.
+//! * A path through a scalar is joined with `_`, so `message.id` becomes `message_id`.
+//! * An empty segment becomes `_`, so `a..b` becomes `a._.b`.
 
 mod document;
 mod key_table;

@@ -4,8 +4,9 @@
 //! second: it resets the counters whose period is over, and logs the summaries of suppressed calls
 //! that are due. Most suppressed calls of a registered site reach only its suppression counter.
 //!
-//! Each site and severity takes one of [`BUCKETS`] while it is active. The rules for users are in
-//! `docs/sdk-reference.md`.
+//! Each site and severity takes one of [`BUCKETS`] while it is active, and further sites are not
+//! limited. A crash loses the counts since the last summary. The rules for users are in the
+//! option's entry.
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicU8, AtomicU16, AtomicU64, Ordering};

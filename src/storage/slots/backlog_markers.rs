@@ -20,6 +20,10 @@
 //! Containers can share this directory without sharing their slots, so the owner holds an exclusive
 //! `flock` on its backlog marker. The boot ID alone would miss a container's restart, which erases
 //! shared memory too.
+//!
+//! A reboot's loss goes unreported if the process was killed before it wrote its marker, or if
+//! `/var/tmp` is private or not writable. Once a process has exited with a backlog, containers that
+//! share only `/var/tmp` with it report that backlog as lost.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File, OpenOptions, TryLockError};

@@ -58,7 +58,10 @@
 //!   is retried with a backoff, and counters in the arena tell recovery which records were lost
 //!   with the memory.
 //!
-//! What users see of each storage failure is in `docs/guarantees.md` and `docs/sdk-reference.md`.
+//! What users see of each storage failure is in `docs/guarantees.md`. A directory or current
+//! segment that is removed is recreated within about 2 seconds, and a crash before that loses its
+//! records. After a power failure, or from a restored copy, recent records can be sent again. With
+//! `spool.sync=none`, a power failure can also lose older records that were just compacted.
 //!
 //! # Segments
 //!

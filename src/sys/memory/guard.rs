@@ -9,7 +9,7 @@
 //!
 //! Each table entry belongs to one [`Guarded`], and its range stays mapped while that exists.
 //!
-//! The table covers [`ENTRIES_MAX`] mappings.
+//! The table covers [`ENTRIES_MAX`] mappings, or 16 GiB of backlog in segments of the default size.
 
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 

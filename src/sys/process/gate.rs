@@ -6,6 +6,10 @@
 //!
 //! A *request* is a lookup or an exchange with a KDC. It holds such locks only before and after its
 //! wait for the network, and does not say when that is. A fork therefore gives it a short time.
+//!
+//! A fork at the instant when a lookup finishes after that time is unsupported. Exit handlers that
+//! were registered before the first client opened cannot log in with Kerberos, so their records may
+//! stay in the spool.
 
 use std::cell::Cell;
 use std::io;

@@ -2,7 +2,7 @@
 //!
 //! The application's last thread may call `pthread_exit`, or a seccomp filter may kill it. Our
 //! threads block all asynchronous signals, so only SIGKILL could then end the process. The check
-//! needs `/proc`.
+//! needs `/proc`, and fails if the process has two copies of the library.
 
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};

@@ -70,7 +70,8 @@ pub(super) fn violation(kind: Kind, detail: String) -> Result<(), Violation> {
     Err(Violation { kind, detail })
 }
 
-/// The cases in which a guarantee does not hold. `docs/output-errors.md` documents each one.
+/// The cases in which a guarantee does not hold. `outputs::kafka::errors` lists those of
+/// duplicates and order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Exception {
     /// A duplicate, if the broker had expired the producer that wrote the previous copy.

@@ -1,4 +1,8 @@
 //! Finds private keys in the PEM format.
+//!
+//! Each line of a key may be a record. A message that is one full line of Base64 is therefore
+//! masked too, but by default not in a direct call. A key's short last line is missed, and so is a
+//! line with a prefix.
 
 use std::ops::Range;
 

@@ -23,7 +23,7 @@
 //! 5. Without sequence numbers nothing keeps a batch from overtaking a refused one, so only one
 //!    batch of keyed records is in flight. Retries are sent alone, as with numbers.
 //!
-//! docs/output-errors.md lists the cases in which a record can still be stored twice.
+//! `outputs::kafka::errors` lists the cases in which a record can still be stored twice.
 
 use std::collections::VecDeque;
 use std::time::Duration;
