@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 
 use logdrive::Config;
 use logdrive::internals::bindings::config::{OPTIONS, settings_of};
-use logdrive::internals::testing::config::{Accepts, Kind, OptionSpec};
+use logdrive::internals::testing::config::{Accepts, DESCRIPTIONS, Kind, OptionSpec};
 use outline::{ESSENTIAL, INTRODUCTION, SECTIONS, SYNTAX, WHILE_UNSET};
 
 #[path = "configuration_docs/outline.rs"]
@@ -131,8 +131,9 @@ fn anchor(heading: &str) -> String {
 
 fn push_option(text: &mut String, name: &str, mark: &str) {
     let spec = OPTIONS.iter().find(|spec| spec.name == name).expect(name);
+    let (_, description) = DESCRIPTIONS.iter().find(|(option, _)| *option == name).expect(name);
     text.push_str(&format!("\n### `{name}`\n\n"));
-    for line in spec.documentation.lines() {
+    for line in description.lines() {
         text.push_str(line.trim_start());
         text.push('\n');
     }

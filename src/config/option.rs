@@ -44,8 +44,6 @@ pub struct OptionSpec {
     pub default: &'static str,
     /// Type, range and the meaning of 0.
     pub accepts: Accepts,
-    /// The option's description, in Markdown.
-    pub documentation: &'static str,
     /// Whether errors must omit its value.
     pub(super) is_confidential: bool,
     /// Given an invalid value, returns a description of the part that is wrong, if it can tell.
@@ -93,7 +91,7 @@ pub(super) fn default_of<T: Value>(text: &str, accepts: &Accepts) -> T {
 }
 
 /// Generates a struct for each group with a field for each option, their defaults, the table of
-/// [`OptionSpec`]s, and the accessors of their fields.
+/// [`OptionSpec`]s, their descriptions, and the accessors of their fields.
 ///
 /// If it matters whether an option was set explicitly, even to its default value, its entry names
 /// an [`IsSet`] field after `=>`. The fields after `and` are derived once all options are known.
@@ -153,11 +151,15 @@ macro_rules! options {
                 group: $title,
                 default: $default,
                 accepts: $accepts,
-                documentation: concat!($($doc, "\n"),+),
                 is_confidential: <$type as Value>::IS_CONFIDENTIAL,
                 explain: <$type as Value>::explain,
             },
         )+)+];
+
+        /// Each option's name and its description in Markdown. Only tests read this. It is separate
+        /// from `OPTIONS` so that the shipped libraries do not contain the text.
+        #[doc(hidden)]
+        pub const DESCRIPTIONS: &[(&str, &str)] = &[$($(($name, concat!($($doc, "\n"),+)),)+)+];
 
         /// The accessors of each option's field, in the order of `OPTIONS`.
         static ACCESSORS: &[Accessors] = &[$($(

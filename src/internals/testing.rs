@@ -15,6 +15,7 @@ pub mod clock {
 
 pub mod config {
     pub use crate::config::option::OptionSpec;
+    pub use crate::config::table::DESCRIPTIONS;
     pub use crate::config::value::{Accepts, Kind};
 }
 
