@@ -6,7 +6,9 @@
 //! ```
 //!
 //! The lines of each stream are grouped like those of a pipe, with the runtime's times as their
-//! arrival times.
+//! arrival times. A record keeps that time, unless it has a JSON time field or `timestamp` is set.
+//! A container rarely has the sidecar's zone, so a time without one is used only within 10 minutes
+//! of the runtime's, or with `timezone` or a format.
 //!
 //! A checkpoint is one offset, so it must not fall inside a record of either stream. Records are
 //! therefore emitted in sequences that no other record overlaps.

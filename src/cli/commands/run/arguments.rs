@@ -26,7 +26,8 @@ const NAME_CHARS_MAX: usize = 64;
 ///
 /// Ends as the program did. Exits with 125 for a wrong flag or if the output could not be written
 /// to its file, 126 if the program cannot be run, and 127 if it is not found. If logging is
-/// impossible, the program runs with a warning.
+/// impossible, the program runs with a warning. As process 1, it exits with 128 plus the number of
+/// a fatal signal.
 #[derive(clap::Args)]
 #[command(override_usage = "logdrive run [OPTIONS] -- <PROGRAM> [ARGUMENT]...")]
 #[command(after_help = "Examples:

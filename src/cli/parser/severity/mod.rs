@@ -14,7 +14,7 @@
 //! `10:00:00 shop ERROR`. The same holds after a time and two words, if a colon, brackets or
 //! padding set it off. It has no effect in a sentence, a URL, quotes or an access log's user name.
 //!
-//! The fields and numeric scales are in `docs/parsing.md`.
+//! `unstated` gives a severity to a record that has no such level.
 
 mod formats;
 mod text;

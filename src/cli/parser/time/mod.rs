@@ -3,7 +3,7 @@
 //! A wrong event time is worse than the read time: it selects the daily index, and stores refuse
 //! entries that are far ahead or behind. Instants are nanoseconds since the Unix epoch.
 //!
-//! The formats are in `docs/parsing.md`.
+//! `raw` has the formats.
 //!
 //! How a timestamp is read depends on what it has:
 //!
