@@ -69,7 +69,7 @@ fn another_program_gets_a_pipe_of_the_default_size() {
     let script = format!("$LOGDRIVE run -- {size} >out; cat out; echo; {size} | cat");
 
     let output = host.command("sh").args(["-c", &script]).output().unwrap();
-    let (wrapped, plain) = text(&output.stdout).split_once('\n').unwrap();
+    let (wrapped, plain) = super::text(&output.stdout).split_once('\n').unwrap();
     assert!(plain.parse::<u32>().is_ok() && wrapped == plain, "{wrapped} and {plain}");
 }
 
