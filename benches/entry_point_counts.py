@@ -49,6 +49,10 @@ def as_logfmt(number: int, text: str) -> str:
     return " ".join(f"{name}={value}" for name, value in fields.items())
 
 
+def as_cri(number: int, text: str) -> str:
+    return f"2027-01-04T10:00:00.{number:09}Z stdout F {text}"
+
+
 class Source(enum.Enum):
     PIPE = enum.auto()
     PIPE_LINE_BY_LINE = enum.auto()
@@ -70,6 +74,7 @@ CASES = [
     Case("JSON, one line per write", as_json, 14_500, Source.PIPE_LINE_BY_LINE),
     Case("Text in the sidecar", lambda _, text: text, 5_850, Source.FILE),
     Case("JSON in the sidecar", as_json, 8_300, Source.FILE),
+    Case("Text in a container's log", as_cri, 9_000, Source.FILE),
 ]
 
 

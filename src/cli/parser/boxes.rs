@@ -35,7 +35,12 @@ pub(super) fn starts_traceback(line: &[u8]) -> bool {
 /// Returns whether `line` is inside a box that `record` has opened.
 #[inline]
 pub(super) fn continues(record: &[u8], line: &[u8]) -> bool {
-    is_drawn(line) && begins_with(record, TOPS) && !begins_with(last_line(record), BOTTOMS)
+    let is_open = || begins_with(record, TOPS) && !begins_with(last_line(record), BOTTOMS);
+    // A line with a level is an event of its own, unless it is the title of the box.
+    let is_event = || {
+        severity::of(line, Severity::Info).is_some() && record.iter().any(u8::is_ascii_alphanumeric)
+    };
+    is_drawn(line) && is_open() && !is_event()
 }
 
 /// Returns the severity that the first word in a box names, as in `╭─ Error ─╮`.

@@ -5,6 +5,7 @@
 //! line without a header, after a record that makes more lines likely. A false join hides an event,
 //! and is therefore worse than a split.
 
+use std::ops::Range;
 use std::sync::LazyLock;
 use std::time::Duration;
 
@@ -25,15 +26,31 @@ use crate::parser::{diagnostic, severity};
 pub(crate) const PAUSE_MIN: Duration = Duration::from_millis(10);
 /// More lines than this are a program's ordinary output after a warning, and none of them joins it.
 const LINES_MAX: usize = 32;
-/// The start of a line that is compared with another's, and the digits that make it a header.
-const SHAPE_BYTES: usize = 16;
-const SHAPE_DIGITS_MIN: usize = 4;
 /// The labels of the further lines of a PostgreSQL report, each of which has its own header.
 const POSTGRES_DETAILS: [&[u8]; 6] =
     [b"DETAIL", b"HINT", b"CONTEXT", b"STATEMENT", b"QUERY", b"LOCATION"];
 const HTTP_METHODS: [&str; 7] = ["GET", "POST", "PUT", "PATCH", "DELETE", "HEAD", "OPTIONS"];
 
 static POSTGRES_LABEL_END: LazyLock<Finder<'static>> = LazyLock::new(|| Finder::new(b":  "));
+
+/// Finds the lines of a text that may have a PostgreSQL label. One search covers many lines,
+/// because other logs rarely have a match.
+#[derive(Default)]
+pub(super) struct LabelSearch {
+    /// The offsets at which no label ends.
+    free: Range<usize>,
+}
+
+impl LabelSearch {
+    /// Tests the first `length` bytes of `rest`, which is at `offset` of the text.
+    #[inline(always)]
+    pub(super) fn may_match(&mut self, rest: &[u8], offset: usize, length: usize) -> bool {
+        if !self.free.contains(&offset) {
+            self.free = offset..offset + POSTGRES_LABEL_END.find(rest).unwrap_or(rest.len());
+        }
+        self.free.end < offset + length
+    }
+}
 
 /// Decides on the further lines of one record, with `traces`.
 pub(super) struct Burst<'a> {
@@ -52,20 +69,33 @@ impl<'a> Burst<'a> {
         Self { pauses, wanted, is_late: false, count: 0, first: 0 }
     }
 
-    /// Like [`Multiline::continues`], for the `line` at `offset`.
-    #[inline]
+    /// Like [`Multiline::continues`], for the `line` at `offset`. `may_have_label` is the answer of
+    /// [`LabelSearch`].
+    #[inline(always)]
     pub(super) fn continues(
         &mut self,
         trace: &mut Trace,
         record: &[u8],
         line: &[u8],
         offset: usize,
+        may_have_label: bool,
     ) -> bool {
-        // This settles most lines of a log.
-        if matches!(trace, Trace::Start | Trace::Log) && has_same_header(record, line) {
-            return is_postgres_detail(record, line);
+        if trace.has_next_header(record, line) {
+            self.is_late = false;
+            return may_have_label && is_postgres_detail(record, line);
         }
+        self.continues_without_header(trace, record, line, offset)
+    }
 
+    // Out of line, because `continues` is always inlined.
+    #[inline(never)]
+    fn continues_without_header(
+        &mut self,
+        trace: &mut Trace,
+        record: &[u8],
+        line: &[u8],
+        offset: usize,
+    ) -> bool {
         let is_set_off = self.is_late;
         let is_late = is_set_off || self.pauses.binary_search(&offset).is_ok();
         self.is_late = is_late && line.is_empty();
@@ -85,7 +115,8 @@ impl<'a> Burst<'a> {
         }
 
         // A traceback may begin after an unfinished line, or after a log line without a header.
-        if *trace == Trace::Start && record.ends_with(PYTHON_TRACEBACK) {
+        let ends_with_traceback = *trace == Trace::Start && record.ends_with(PYTHON_TRACEBACK);
+        if ends_with_traceback && !multiline::starts_trace(record) {
             *trace = Trace::Python;
         }
         if line == PYTHON_TRACEBACK && !is_late && introduces_trace(*trace, record) {
@@ -125,7 +156,8 @@ impl<'a> Burst<'a> {
             return false;
         }
         // A logfmt logger escapes line breaks.
-        if starts_event(line) || shares_tag(record, line) || is_logfmt(record) {
+        let is_announced = announces_more(record) && unstated::of_heading(line).is_some();
+        if starts_event(line) && !is_announced || shares_tag(record, line) || is_logfmt(record) {
             return false;
         }
 
@@ -143,21 +175,6 @@ impl<'a> Burst<'a> {
     pub(super) fn revised_end(&self) -> Option<usize> {
         (self.count > LINES_MAX).then_some(self.first)
     }
-}
-
-/// Returns whether two lines begin alike but for several digits, as with a time in any format.
-#[inline]
-fn has_same_header(record: &[u8], line: &[u8]) -> bool {
-    let (Some(first), Some(second)) = (record.first_chunk(), line.first_chunk()) else {
-        return false;
-    };
-    let shape =
-        |start: &[u8; SHAPE_BYTES]| start.map(|it| if it.is_ascii_digit() { b'0' } else { it });
-    let digits = first.iter().filter(|byte| byte.is_ascii_digit()).count();
-
-    // Stack frames begin alike too.
-    let is_frame = matches!(line[0], b' ' | b'\t' | b'#');
-    shape(first) == shape(second) && digits >= SHAPE_DIGITS_MIN && !is_frame
 }
 
 /// Returns whether `line` starts a stack trace after a `record` that has none yet.

@@ -21,15 +21,18 @@ use logdrive::internals::cli::util::sort;
 use memchr::memchr_iter;
 
 use crate::parser::Format;
-use crate::parser::burst::PAUSE_MIN;
+use crate::parser::burst::{LabelSearch, PAUSE_MIN};
 use crate::parser::json::{MemberReader, Members, Value};
 use crate::parser::lines::{Splitter, without_line_ending};
 use crate::parser::multiline::{Continuation, Multiline};
 use crate::parser::terminal::{self, Position};
+use crate::parser::time::{SECOND, fraction};
 
 pub(crate) const STREAMS: [&str; 2] = ["stdout", "stderr"];
 /// The number of lines sampled to decide whether a file at an unknown path is a container log.
 const SAMPLE_LINES: usize = 8;
+/// The length of `2026-12-23T10:00:00`.
+const SECOND_BYTES: usize = 19;
 const DOCKER_START: &[u8] = b"{\"log\":";
 
 /// The metadata that the container runtime (CRI or Docker) stores with each line of output.
@@ -71,6 +74,35 @@ impl Joined {
         let entry = &input[self.span.clone()];
         let (_, attrs) = Members::of(entry)?.find(|(name, _)| *name == b"attrs")?;
         Members::of(attrs.raw())
+    }
+}
+
+/// What [`parse_entry`] reuses from one entry to the next.
+#[derive(Debug, Default)]
+pub(crate) struct Scratch {
+    /// The unescaped text of a Docker entry.
+    text: Vec<u8>,
+    times: Times,
+}
+
+/// Parses the times of entries. In a busy log, only the fraction differs from the last one.
+#[derive(Debug, Default)]
+struct Times {
+    /// The last time in UTC without its fraction, as text and in nanoseconds.
+    second: Option<([u8; SECOND_BYTES], u64)>,
+}
+
+impl Times {
+    fn parse(&mut self, text: &[u8]) -> Option<u64> {
+        let (second, rest) = text.split_first_chunk()?;
+        let ([b'.', ..], (nanos, b"Z")) = (rest, fraction(rest)) else {
+            return parse_rfc3339(text);
+        };
+
+        if self.second.is_none_or(|(known, _)| known != *second) {
+            self.second = Some((*second, parse_rfc3339(text)? / SECOND * SECOND));
+        }
+        self.second?.1.checked_add(nanos.unsigned_abs().into())
     }
 }
 
@@ -142,8 +174,14 @@ impl Stream {
         let Self { text, lines, pauses, .. } = self;
         let cleans = format.strips_escapes && terminal::has_controls(text);
         // A long record is split into parts when it is emitted.
-        let mut splitter =
-            Splitter { format, bytes_max: usize::MAX, cleans, clean, pauses: Some(pauses) };
+        let mut splitter = Splitter {
+            format,
+            bytes_max: usize::MAX,
+            cleans,
+            clean,
+            pauses: Some(pauses),
+            labels: LabelSearch::default(),
+        };
 
         let text_bytes = text.len();
         let start_of = |index: usize| lines.get(index).map_or(text_bytes, |line| line.start);
@@ -186,8 +224,8 @@ impl Stream {
 ///
 /// A plain text log may quote a container entry. If the first entry comes after the second line,
 /// all later sampled lines must therefore be entries too, unless `is_expected` returns true because
-/// the file has the path of a container log. `scratch` holds unescaped text.
-pub(crate) fn is_log(input: &[u8], is_expected: impl Fn() -> bool, scratch: &mut Vec<u8>) -> bool {
+/// the file has the path of a container log.
+pub(crate) fn is_log(input: &[u8], is_expected: impl Fn() -> bool, scratch: &mut Scratch) -> bool {
     let mut start = 0;
     let mut entries = memchr_iter(b'\n', input).map(|end| {
         let entry = &input[start..end];
@@ -209,7 +247,7 @@ pub(crate) struct Joiner {
     /// The records that the last `join` found, ordered by where they start in the input.
     pub(crate) records: Vec<Joined>,
     streams: [Stream; 2],
-    line: Vec<u8>,
+    scratch: Scratch,
     clean: Vec<u8>,
 }
 
@@ -236,7 +274,7 @@ impl Joiner {
             let entry = &input[start..end];
             let entry = entry.strip_suffix(b"\n").unwrap_or(entry);
             let (envelope, printed) =
-                parse_entry(entry, &mut self.line).unwrap_or((Envelope::default(), entry));
+                parse_entry(entry, &mut self.scratch).unwrap_or((Envelope::default(), entry));
 
             self.streams[envelope.stream].add(envelope, printed, start..end, format);
             start = end;
@@ -272,20 +310,20 @@ impl Joiner {
 /// not been written yet.
 pub(crate) fn is_unfinished(input: &[u8]) -> bool {
     memchr::memchr(b'\n', input).is_none()
-        && (input.starts_with(DOCKER_START) || parse_cri(input).is_some())
+        && (input.starts_with(DOCKER_START) || parse_cri(input, &mut Times::default()).is_some())
 }
 
-/// Parses one CRI or Docker entry into its envelope and text. `scratch` holds unescaped text.
+/// Parses one CRI or Docker entry into its envelope and text.
 pub(crate) fn parse_entry<'a>(
     entry: &'a [u8],
-    scratch: &'a mut Vec<u8>,
+    scratch: &'a mut Scratch,
 ) -> Option<(Envelope, &'a [u8])> {
     // A power failure may leave NULs before the next entry.
     let entry = &entry[entry.iter().position(|byte| *byte != 0)?..];
     let (envelope, text) = if entry.starts_with(DOCKER_START) {
-        parse_docker(entry, scratch)?
+        parse_docker(entry, &mut scratch.text, &mut scratch.times)?
     } else {
-        parse_cri(entry)?
+        parse_cri(entry, &mut scratch.times)?
     };
     let text = if envelope.is_partial { text } else { without_line_ending(text) };
     Some((envelope, text))
@@ -295,7 +333,7 @@ fn stream_index(name: &[u8]) -> Option<usize> {
     STREAMS.iter().position(|stream| stream.as_bytes() == name)
 }
 
-fn parse_cri(entry: &[u8]) -> Option<(Envelope, &[u8])> {
+fn parse_cri<'a>(entry: &'a [u8], times: &mut Times) -> Option<(Envelope, &'a [u8])> {
     // Most lines of other formats differ here.
     if entry.get(10) != Some(&b'T') {
         return None;
@@ -311,12 +349,16 @@ fn parse_cri(entry: &[u8]) -> Option<(Envelope, &[u8])> {
         _ => return None,
     };
 
-    let time = Some(parse_rfc3339(time)?);
+    let time = Some(times.parse(time)?);
     let envelope = Envelope { time, stream, is_partial, has_labels: false };
     Some((envelope, fields.next().unwrap_or_default()))
 }
 
-fn parse_docker<'a>(entry: &[u8], text: &'a mut Vec<u8>) -> Option<(Envelope, &'a [u8])> {
+fn parse_docker<'a>(
+    entry: &[u8],
+    text: &'a mut Vec<u8>,
+    times: &mut Times,
+) -> Option<(Envelope, &'a [u8])> {
     text.clear();
     let mut stream = None;
     let mut time = None;
@@ -326,7 +368,7 @@ fn parse_docker<'a>(entry: &[u8], text: &'a mut Vec<u8>) -> Option<(Envelope, &'
         match (name, value) {
             (b"log", Value::Plain(_) | Value::Escaped(_)) => value.write(text),
             (b"stream", _) => stream = stream_index(value.raw()),
-            (b"time", _) => time = parse_rfc3339(value.raw()),
+            (b"time", _) => time = times.parse(value.raw()),
             (b"attrs", _) => has_labels = true,
             // An application's own JSON: unwrapping would drop this field.
             _ => return None,
@@ -336,4 +378,20 @@ fn parse_docker<'a>(entry: &[u8], text: &'a mut Vec<u8>) -> Option<(Envelope, &'
     let is_partial = !text.ends_with(b"\n");
     let envelope = Envelope { time: Some(time?), stream: stream?, is_partial, has_labels };
     members.is_complete().then_some((envelope, text))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_time_is_parsed_as_if_it_were_the_only_one() {
+        let mut times = Times::default();
+        for end in
+            ["00.5Z", "00.123456789Z", "00Z", "01.1Z", "01.1+01:00", "01.Z", "71.1Z", "01.2Z"]
+        {
+            let text = format!("2026-12-23T10:00:{end}");
+            assert_eq!(times.parse(text.as_bytes()), parse_rfc3339(text.as_bytes()), "{text}");
+        }
+    }
 }

@@ -13,8 +13,8 @@ use memchr::memchr;
 use crate::parser::lines::last_line;
 use crate::parser::time::split_digits;
 
-/// How many lines of context may precede a diagnostic.
-const CONTEXT_LINES_MAX: usize = 64;
+/// How much context may precede a diagnostic. The names of templates make it long.
+const CONTEXT_BYTES_MAX: usize = 8 << 10;
 const INCLUDED: &[u8] = b"In file included from ";
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -56,9 +56,11 @@ pub(super) fn continues(record: &[u8], line: &[u8]) -> bool {
     }
 }
 
-/// Returns the first diagnostic in `record`, and its line.
+/// Returns the first diagnostic or note in `record`, and its line. Returns `None` if one may still
+/// follow.
 fn after_context(record: &[u8]) -> Option<(Severity, &[u8])> {
-    record.split(|byte| *byte == b'\n').take(CONTEXT_LINES_MAX).find_map(|line| match role(line) {
+    let (context, excess) = record.split_at(record.len().min(CONTEXT_BYTES_MAX));
+    let found = context.split(|byte| *byte == b'\n').find_map(|line| match role(line) {
         Some(Role::Diagnostic(severity)) => Some((severity, line)),
         Some(Role::Note) => Some((Severity::Info, line)),
         // Since GCC 16, a note is an item of a list.
@@ -66,7 +68,8 @@ fn after_context(record: &[u8]) -> Option<(Severity, &[u8])> {
             Some((Severity::Info, line))
         }
         Some(Role::Context) | None => None,
-    })
+    });
+    found.or((!excess.is_empty()).then_some((Severity::Info, &[])))
 }
 
 fn has_note(record: &[u8], note: &[u8]) -> bool {
@@ -85,6 +88,7 @@ fn has_note(record: &[u8], note: &[u8]) -> bool {
 #[inline]
 fn role(text: &[u8]) -> Option<Role> {
     // This settles nearly all lines of a log.
+    let text = &text[..text.len().min(CONTEXT_BYTES_MAX)];
     let (label, rest) = split_label(text);
     if label.is_empty() && !matches!(text, [b'e' | b'f' | b'I', ..]) {
         return None;

@@ -312,8 +312,7 @@ impl<'a> Emitter<'a> {
             self.common.iter().map(|(name, it)| (name.as_bytes(), record::Value::String(it)));
         let time = time.or(raw.time).unwrap_or(self.now);
 
-        filter.has_prefix(raw.text)
-            || filter.drops(time, severity, message, common.chain(fields.fields()))
+        filter.drops(time, severity, raw.text, message, common.chain(fields.fields()))
     }
 
     /// The time of a record that is shipped as text.

@@ -4,11 +4,13 @@ use std::sync::Arc;
 
 use logdrive::Severity;
 use logdrive::internals::cli::record::names::{RESOURCE_NAME, is_reserved};
-use logdrive::internals::cli::record::{FieldsBuf, Value};
+use logdrive::internals::cli::record::{Fields, FieldsBuf, Value};
 use logdrive::internals::cli::time::UtcMillis;
 
 use crate::condition::attribute::{Attribute, parse_pair};
 use crate::condition::expression::{Expression, Spellings};
+use crate::parser::lines::first_line;
+use crate::parser::severity::unstated;
 
 const NANOS_PER_MILLI: u64 = 1_000_000;
 
@@ -75,23 +77,27 @@ impl Filter {
     }
 
     /// Returns whether `text` starts with an entry of `leave_out`.
-    pub(crate) fn has_prefix(&self, text: &[u8]) -> bool {
+    fn has_prefix(&self, text: &[u8]) -> bool {
         self.leave_out.iter().any(|prefix| text.starts_with(prefix.as_bytes()))
     }
 
     /// Returns whether a record has such a prefix, or `cat` would find it with one of the patterns
-    /// or pairs.
+    /// or pairs. `printed` is its text before any parsing.
+    ///
+    /// Lines may have joined a record by mistake, so only its first line counts, and it is kept if
+    /// a stack trace has joined an ordinary line.
     pub(crate) fn drops<'a>(
         &self,
         wall_nanos: u64,
         severity: Severity,
+        printed: &[u8],
         message: &[u8],
         attributes: impl Iterator<Item = (&'a [u8], Value<'a>)>,
     ) -> bool {
-        if self.has_prefix(message) {
+        if self.has_prefix(printed) || self.has_prefix(message) {
             return true;
         }
-        if !self.needs_attributes() {
+        if !self.needs_attributes() || severity < Severity::Warn && unstated::is_crash(printed) {
             return false;
         }
 
@@ -109,7 +115,13 @@ impl Filter {
         if !self.expressions.is_empty() {
             let time = UtcMillis((wall_nanos / NANOS_PER_MILLI).cast_signed());
             let mut spellings = Spellings::default();
-            spellings.set(time, Some(severity.name().as_bytes()), message, fields.fields());
+            spellings.set(
+                time,
+                Some(severity.name().as_bytes()),
+                first_line(message),
+                fields.fields(),
+            );
+            spellings.add_stored(Some(first_line(printed)), Fields::default());
             if self.expressions.iter().any(|it| it.matches(&spellings)) {
                 return true;
             }

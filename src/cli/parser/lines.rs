@@ -7,7 +7,7 @@ use logdrive::internals::cli::record::cuts;
 use memchr::memchr;
 
 use crate::parser::Format;
-use crate::parser::burst::Burst;
+use crate::parser::burst::{Burst, LabelSearch};
 use crate::parser::multiline::{Continuation, Multiline, Trace};
 use crate::parser::terminal::{self, Position};
 
@@ -22,6 +22,7 @@ pub(crate) struct Splitter<'a> {
     pub(crate) clean: &'a mut Vec<u8>,
     /// If arrival times are known, the ascending offsets of the lines that have followed a pause.
     pub(crate) pauses: Option<&'a [usize]>,
+    pub(super) labels: LabelSearch,
 }
 
 /// Finds the ends of lines in the suffixes of one text. It remembers the last one, because the line
@@ -110,8 +111,8 @@ impl Splitter<'_> {
         at - span.start
     }
 
-    /// Returns the length of the record at the start of `rest`, which is at offset `at` of its text,
-    /// and which lines may join it, unless that is `known`. The end of `rest` also ends a line.
+    /// Returns the length of the record at the start of `rest`, which is at offset `at` of its
+    /// text, and which lines may join it, unless that is `known`. The end of `rest` ends a line.
     pub(crate) fn measure(
         &mut self,
         rest: &[u8],
@@ -140,7 +141,7 @@ impl Splitter<'_> {
     }
 
     /// Returns which lines may join the record that begins with `line`, unless that is `known`.
-    #[inline]
+    #[inline(always)]
     fn begin_record(&mut self, line: &[u8], known: Option<Continuation>) -> Continuation {
         let shown =
             if self.cleans { terminal::clean(line, Position::First, self.clean) } else { line };
@@ -168,7 +169,7 @@ impl Splitter<'_> {
 
     /// The length so far of the multiline record whose first line ends at `end`, and whether it is
     /// complete. That line was passed to [`Splitter::begin_record`]. `text` starts at offset `at`.
-    #[inline]
+    #[inline(always)]
     fn first_record(
         &mut self,
         text: &[u8],
@@ -201,7 +202,10 @@ impl Splitter<'_> {
             }
 
             let continues = match &mut burst {
-                Some(burst) => burst.continues(&mut trace, record, line, at + end),
+                Some(burst) => {
+                    let may_have_label = self.labels.may_match(rest, at + end, length);
+                    burst.continues(&mut trace, record, line, at + end, may_have_label)
+                }
                 None => self.format.records.continues(continuation, &mut trace, record, line),
             };
             if !continues {

@@ -55,6 +55,7 @@ mod terminal;
 pub(crate) mod time;
 mod timestamp;
 
+use burst::LabelSearch;
 use containers::Joiner;
 use emitter::{Attribute, Counts, Emitter, Raw, RecordMeta, Scratch, Sink};
 use encoding::Charset;
@@ -295,6 +296,7 @@ impl Parser {
             cleans: format.strips_escapes && terminal::has_controls(text),
             clean: &mut self.clean,
             pauses: has_pauses.then_some(&self.pauses),
+            labels: LabelSearch::default(),
         };
         let mut pass = Pass { input, text, splitter, emitter, progress, now: now.moment };
         let consumed = match input.framing {

@@ -16,6 +16,9 @@ const GLOB_CHARS: usize = 64;
 const REGEX_SIGNS: [&str; 9] = ["\\d", "\\s", "\\S", "\\w", "\\[", "]{", "]+", "(?", "|^"];
 /// How far into a log line its time of day may start.
 pub(super) const TIME_SEARCH_BYTES: usize = 64;
+/// The start of a line that is compared with another's, and the digits that make it a header.
+const SHAPE_BYTES: usize = 16;
+const SHAPE_DIGITS_MIN: usize = 4;
 /// The maximum number of unindented lines in an exception message.
 const MESSAGE_LINES_MAX: u8 = 16;
 /// The same for a recovered Go panic, whose message may have a request's headers.
@@ -106,17 +109,11 @@ impl Multiline {
     }
 
     /// Removes a record's line ending, and with `traces` the blank lines after it.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn trim<'a>(&self, record: &'a [u8]) -> &'a [u8] {
         let record = without_line_ending(record);
-        if !matches!(self, Self::Traces) || !record.last().is_some_and(u8::is_ascii_whitespace) {
-            return record;
-        }
-
-        // The last line with text keeps its own trailing spaces.
-        let text_bytes = record.trim_ascii_end().len();
-        let rest = memchr::memchr(b'\n', &record[text_bytes..]);
-        rest.map_or(record, |at| without_line_ending(&record[..=text_bytes + at]))
+        let may_end_blank = matches!(record, [.., ..=b' ']) && matches!(self, Self::Traces);
+        if may_end_blank { without_blank_lines(record) } else { record }
     }
 
     /// Returns which lines may join a record that begins with `line`.
@@ -220,14 +217,22 @@ impl Trace {
     pub(super) fn classified(self, record: &[u8]) -> Self {
         match self {
             Self::Start if record.starts_with(PYTHON_GROUP) => Self::Frames,
+            Self::Start if announces_recovery(record) => Self::Message(RECOVERED_LINES_MAX),
             Self::Start => crash(record).or_else(|| exception(record)).unwrap_or(Self::Log),
             state => state,
         }
     }
 
+    /// Returns whether `line` is the next log line after `record`, as most lines are.
+    #[inline(always)]
+    pub(super) fn has_next_header(self, record: &[u8], line: &[u8]) -> bool {
+        starts_with_time(line)
+            || matches!(self, Self::Start | Self::Log) && has_same_header(record, line)
+    }
+
     /// The state after `line`, or `None` if it starts a new record.
     fn next(self, record: &[u8], line: &[u8]) -> Option<Self> {
-        if starts_with_time(line) {
+        if self.has_next_header(record, line) {
             return None;
         }
 
@@ -322,6 +327,28 @@ impl Trace {
     }
 }
 
+/// The last line with text keeps its own trailing spaces.
+fn without_blank_lines(record: &[u8]) -> &[u8] {
+    let text_bytes = record.trim_ascii_end().len();
+    let rest = memchr::memchr(b'\n', &record[text_bytes..]);
+    rest.map_or(record, |at| without_line_ending(&record[..=text_bytes + at]))
+}
+
+/// Returns whether two lines begin alike but for several digits, as with a time in any format.
+#[inline]
+fn has_same_header(record: &[u8], line: &[u8]) -> bool {
+    let (Some(first), Some(second)) = (record.first_chunk(), line.first_chunk()) else {
+        return false;
+    };
+    let shape =
+        |start: &[u8; SHAPE_BYTES]| start.map(|it| if it.is_ascii_digit() { b'0' } else { it });
+    let digits = first.iter().filter(|byte| byte.is_ascii_digit()).count();
+
+    // Stack frames begin alike too.
+    let is_frame = matches!(line[0], b' ' | b'\t' | b'#');
+    shape(first) == shape(second) && digits >= SHAPE_DIGITS_MIN && !is_frame
+}
+
 /// Returns whether `line` looks like a whole JSON object.
 #[inline]
 fn is_object(line: &[u8]) -> bool {
@@ -371,9 +398,6 @@ fn crash(line: &[u8]) -> Option<Trace> {
     if line.starts_with(INDENTED_PANIC) {
         return Some(Trace::Go);
     }
-    if line.ends_with(b":") && has_word(line, "panic") && has_word(line, "recovered") {
-        return Some(Trace::Message(RECOVERED_LINES_MAX));
-    }
     if line.starts_with(b"Fatal Python error: ") {
         return Some(Trace::Frames);
     }
@@ -389,6 +413,17 @@ fn crash(line: &[u8]) -> Option<Trace> {
     is_location.then_some(Trace::Source)
 }
 
+/// Recognizes a framework's `panic recovered:`. A remote user's text may end like that too, so the
+/// line must have neither quotes nor an ordinary level. Only frames make the record an error.
+#[inline]
+fn announces_recovery(line: &[u8]) -> bool {
+    line.ends_with(b":")
+        && has_word(line, "panic")
+        && has_word(line, "recovered")
+        && !line.iter().any(|byte| matches!(byte, b'"' | b'='))
+        && severity::of(line, Severity::Info).is_none_or(|it| it >= Severity::Error)
+}
+
 /// `  File "a.py", line 1`. Unlike a frame, it names no function, and needs no `Traceback` line.
 fn is_syntax_error_location(line: &[u8]) -> bool {
     line.starts_with(b"  File \"")
@@ -402,6 +437,11 @@ fn is_syntax_error_location(line: &[u8]) -> bool {
 fn exception(line: &[u8]) -> Option<Trace> {
     if line.starts_with(b"Traceback (most recent call last)") || boxes::starts_traceback(line) {
         return Some(Trace::Python);
+    }
+
+    // Many log lines begin with a number, and no class does.
+    if line.first()?.is_ascii_digit() {
+        return None;
     }
 
     let is_name = |byte: &&u8| byte.is_ascii_alphanumeric() || matches!(byte, b'.' | b'_' | b'$');

@@ -1,8 +1,9 @@
 //! Starts a child in the place of this process, reaps it, and ends as it did.
 
 use std::fs::{self, File};
-use std::io;
+use std::io::{self, Read, Write};
 use std::os::fd::{AsRawFd, RawFd};
+use std::os::unix::net::UnixStream;
 use std::os::unix::process::{self, CommandExt, ExitStatusExt};
 use std::process::{Command, ExitStatus};
 
@@ -24,7 +25,13 @@ pub(crate) const ALL: pid_t = -1;
 
 /// Starts `command` with the signal state and the closed standard streams that this process got.
 /// On Linux, the child is killed if the calling thread ends.
-pub(crate) fn spawn(mut command: Command, signals: Inherited) -> io::Result<pid_t> {
+///
+/// With a `gate`, the child writes a byte to it, and waits for one before it runs the program.
+pub(crate) fn spawn(
+    mut command: Command,
+    signals: Inherited,
+    gate: Option<UnixStream>,
+) -> io::Result<pid_t> {
     let parent = std::process::id();
     let prepare = move || {
         #[cfg(target_os = "linux")]
@@ -34,6 +41,10 @@ pub(crate) fn spawn(mut command: Command, signals: Inherited) -> io::Result<pid_
         };
         if process::parent_id() != parent {
             exit(1);
+        }
+
+        if let Some(mut gate) = gate.as_ref() {
+            let _timed_out = gate.write_all(&[0]).and_then(|()| gate.read_exact(&mut [0]));
         }
 
         for number in (0..=libc::STDERR_FILENO).filter(|it| at_start::was_closed(*it)) {

@@ -42,7 +42,9 @@ pub(super) fn start_all(
         command.env(PYTHON_UNBUFFERED, "1");
     }
 
-    let is_node = node::is_run_by(command);
+    let is_file = [STDOUT_FILENO, STDERR_FILENO].into_iter().any(console::is_file_or_terminal);
+    let is_node = is_file && node::is_run_by(command);
+
     let mut copiers = Vec::new();
     let mut add = |stream, numbers: &[RawFd]| {
         let (copier, writer) = Copier::start(stream, numbers, copiers.len(), queue, events)?;

@@ -29,7 +29,6 @@ pub(super) enum Event {
     Signal(Signal),
     ConsoleLost(ConsoleLoss),
     CopierEnded,
-    ClientOpened,
     LoggerEnded,
 }
 
@@ -68,7 +67,6 @@ pub(super) struct Events {
     console_loss: Option<ConsoleLoss>,
     pub(super) copiers_running: usize,
     pub(super) is_logging: bool,
-    is_client_open: bool,
 }
 
 impl Events {
@@ -105,7 +103,6 @@ impl Events {
             console_loss: None,
             copiers_running: 0,
             is_logging: false,
-            is_client_open: false,
         })
     }
 
@@ -146,7 +143,6 @@ impl Events {
             }
             Event::ConsoleLost(loss) => self.console_loss = self.console_loss.max(Some(loss)),
             Event::CopierEnded => self.copiers_running -= 1,
-            Event::ClientOpened => self.is_client_open = true,
             Event::LoggerEnded => self.is_logging = false,
         }
         None
@@ -161,13 +157,6 @@ impl Events {
         self.is_stopping = true;
         // SIGHUP may be a request to reload.
         self.was_blocked_at_request |= signal != SIGHUP && console::is_blocked();
-    }
-
-    /// Waits until the logger has opened its client or has ended, for at most `timeout`. Returns
-    /// the stop requests that have arrived meanwhile.
-    pub(super) fn await_client(&mut self, timeout: Duration) -> Vec<c_int> {
-        self.wait_while(Some(timeout), |it| it.is_logging && !it.is_client_open);
-        self.stop_requests.iter().copied().collect()
     }
 
     /// Takes events while `condition` holds, for at most `timeout`.

@@ -16,7 +16,8 @@ use logdrive::internals::cli::time::Clock;
 use logdrive::{Client, Config};
 
 use super::ending::Ending;
-use super::events::{Event, Events, Notifier};
+use super::events::{Event, Events};
+use super::gate::Gate;
 use super::output::Output;
 use super::queue::{Item, Queue};
 use super::tail::Tail;
@@ -56,16 +57,15 @@ impl Drop for CloseOnDrop {
 }
 
 impl Logger {
-    pub(super) fn start(&self, queue: Arc<Queue>, events: &mut Events) {
+    pub(super) fn start(&self, queue: Arc<Queue>, gate: Option<Gate>, events: &mut Events) {
         let logger = self.clone();
         let queue = CloseOnDrop(queue);
         let ended = events.on_drop(Event::LoggerEnded);
-        let main_thread = events.notifier();
         events.is_logging = true;
 
         let started = thread::start("logdrive-log", move || {
             let (_ended, queue) = (ended, queue);
-            if let Err(error) = logger.run(&queue.0, &main_thread) {
+            if let Err(error) = logger.run(&queue.0, gate) {
                 warn_of_no_logging(&error);
             }
         });
@@ -92,7 +92,7 @@ impl Logger {
         let _valid = logger.config.set("close.deadline", &format!("{millis}ms"));
 
         let queue = Arc::new(Queue::new(self.clock));
-        logger.start(queue.clone(), events);
+        logger.start(queue.clone(), None, events);
         logger.finish(&queue, ending, events);
     }
 
@@ -106,7 +106,11 @@ impl Logger {
         if is_fixed { Duration::ZERO } else { EXTENDED_END }
     }
 
-    fn run(&self, queue: &Queue, main_thread: &Notifier) -> Result<(), Box<dyn Error>> {
+    fn run(&self, queue: &Queue, gate: Option<Gate>) -> Result<(), Box<dyn Error>> {
+        if let Some(gate) = &gate {
+            gate.await_fork();
+        }
+
         let settings = self.config.settings()?;
         let text_bytes_max = settings.part_bytes_max() - ATTRIBUTES_BYTES;
 
@@ -116,7 +120,7 @@ impl Logger {
         AdapterApi::of(&client).levels().start_threads();
 
         let unfinished = UnfinishedRecords::begin(&client);
-        main_thread.send(Event::ClientOpened);
+        drop(gate);
 
         let output = Output::new(&client);
         let parsers = self.parsers(&client, text_bytes_max);

@@ -7,15 +7,16 @@
 //!
 //! The main thread supervises the program (`program`), and never waits for the console or the
 //! client. Each pipe has a thread (`copier`), so that a blocked stream does not hold up the other.
-//! The `logger` opens the client before the program starts, so that a kill at any later time leaves
-//! a trace. It passes the parser's records to `output`. As process 1 of a container, the main
-//! thread finally ends the remaining processes (`others`).
+//! The `logger` opens the client before the program runs (`gate`), and passes the parser's records
+//! to `output`. As process 1 of a container, the main thread finally ends the remaining processes
+//! (`others`).
 
 mod arguments;
 mod console;
 mod copier;
 mod ending;
 mod events;
+mod gate;
 mod logger;
 mod node;
 mod others;
@@ -39,6 +40,7 @@ use crate::commands::run::console::ConsoleLoss;
 use crate::commands::run::copier::Copier;
 use crate::commands::run::ending::{Ending, Status};
 use crate::commands::run::events::Events;
+use crate::commands::run::gate::Gate;
 use crate::commands::run::logger::Logger;
 use crate::commands::run::queue::Queue;
 use crate::sys::forwarding::Inherited;
@@ -46,8 +48,6 @@ use crate::sys::{allocator, child};
 
 /// The exit code for a failure of this command itself, as with `env`.
 const OWN_FAILURE: i32 = 125;
-/// How long the program's start waits for the client, which a hung disk may hold up.
-const OPEN_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long the pipes are read after the program's end. A child such as `tee` may still have its
 /// last lines.
 const PIPES_TIMEOUT: Duration = Duration::from_millis(200);
@@ -107,13 +107,14 @@ fn supervise(arguments: &Arguments, inherited: Inherited) -> Result<Status, Box<
         program: arguments.program_name(),
         clock,
     });
+    // Without descriptors for a gate, the program starts at once.
+    let (gate, program_end) = logger.as_ref().and_then(|_| Gate::new().ok()).unzip();
     if let Some(logger) = &logger {
-        logger.start(queue.clone(), &mut events);
+        logger.start(queue.clone(), gate, &mut events);
     }
 
-    let early_signals = events.await_client(OPEN_TIMEOUT);
-    let mut ending = match program::start(command, inherited, clock) {
-        Ok(program) => program.wait(&early_signals, &mut events),
+    let mut ending = match program::start(command, inherited, program_end, clock) {
+        Ok(program) => program.wait(&mut events),
         Err(error) => {
             let path = arguments.command[0].display();
             warn(&format!("cannot run {path}: {error}"));

@@ -62,6 +62,7 @@ impl<'a> Output<'a> {
     }
 
     /// By default, this waits for room in the rings during a burst, but not in an outage.
+    #[inline(always)]
     pub(super) fn send(&self, severity: Severity, body: Structured<'_>) {
         if !self.client.is_enabled(severity) {
             return;
@@ -103,19 +104,17 @@ fn call_of(body: Structured<'_>) -> Call<'_> {
 
 /// Calls `send` with `body`. If its message is a JSON object, whose members `passthrough` or a
 /// store may turn into attributes, the one that would imitate the last record is renamed.
-#[inline]
+#[inline(always)]
 fn without_outcome(body: Structured<'_>, send: impl FnOnce(Structured<'_>)) {
-    let is_object = body.text.trim_ascii_start().starts_with(b"{");
-    match is_object.then(|| rename_outcome(body.text)).flatten() {
-        Some(text) => send(Structured { text: &text, ..body }),
-        None => send(body),
-    }
+    let may_be_object = matches!(body.text, [b'{' | ..=b' ', ..]);
+    let renamed = if may_be_object { rename_outcome(body.text) } else { None };
+    send(Structured { text: renamed.as_deref().unwrap_or(body.text), ..body });
 }
 
 fn rename_outcome(object: &[u8]) -> Option<Vec<u8>> {
     // An escape can spell any letter of the name.
     let has = |part: &str| memmem::find(object, part.as_bytes()).is_some();
-    if !has(EXIT_ATTRIBUTE) && !has("\\u00") {
+    if !object.trim_ascii_start().starts_with(b"{") || !has(EXIT_ATTRIBUTE) && !has("\\u00") {
         return None;
     }
 

@@ -7,6 +7,7 @@
 use std::fs::File;
 use std::io;
 use std::os::unix::fs::OpenOptionsExt;
+use std::os::unix::net::UnixStream;
 use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::process::Command;
 
@@ -35,7 +36,12 @@ pub(super) struct Program {
 }
 
 /// Must be called by the main thread, which then also waits.
-pub(super) fn start(mut command: Command, signals: Inherited, clock: Clock) -> io::Result<Program> {
+pub(super) fn start(
+    mut command: Command,
+    signals: Inherited,
+    gate: Option<UnixStream>,
+    clock: Clock,
+) -> io::Result<Program> {
     // Nothing shows whether a signal was sent to the group, in which case the program has it
     // already. Job control needs both processes in the group, though.
     let may_separate = !has_terminal();
@@ -43,8 +49,8 @@ pub(super) fn start(mut command: Command, signals: Inherited, clock: Clock) -> i
         command.process_group(0);
     }
 
+    let pid = child::spawn(command, signals, gate)?;
     let started_at = clock.moment();
-    let pid = child::spawn(command, signals)?;
     child::release_inherited_descriptors();
 
     if may_separate && !is_process_one() {
@@ -58,12 +64,8 @@ fn has_terminal() -> bool {
 }
 
 impl Program {
-    /// Forwards the `early_signals`, which came before its start, and waits for the program's end.
-    pub(super) fn wait(mut self, early_signals: &[c_int], events: &mut Events) -> Ending {
-        for signal in early_signals {
-            self.forward(*signal);
-        }
-
+    /// Waits for the program's end.
+    pub(super) fn wait(mut self, events: &mut Events) -> Ending {
         loop {
             let Some(signal) = events.next(None) else { continue };
             if signal.number != SIGCHLD {

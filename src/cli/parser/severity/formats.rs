@@ -59,7 +59,8 @@ fn cups(letter: u8) -> Option<Severity> {
 }
 
 /// Returns the severity that a letter states in `rest`, which follows a time and may start with its
-/// zone. Telegraf writes `E! text`, and MongoDB before 4.4 `E  NETWORK  [conn1] text`.
+/// zone. Telegraf writes `E! text`, capnslog `E | text`, and MongoDB before 4.4
+/// `E  NETWORK  [conn1] text`.
 // Out of line, to keep `of` small.
 #[inline(never)]
 fn letter(rest: &[u8]) -> Option<Severity> {
@@ -68,6 +69,10 @@ fn letter(rest: &[u8]) -> Option<Severity> {
     let level = words.next()?;
     if let Some(letter) = level.strip_suffix(b"!") {
         return mongodb(letter);
+    }
+
+    if let ([letter], Some(b"|")) = (level, words.clone().next()) {
+        return cups(*letter);
     }
 
     let severity = mongodb(level)?;

@@ -45,7 +45,7 @@ fn of_first_words(record: &[u8]) -> Option<Severity> {
 /// Reads `Error` or `Warning` where a tool announces one, perhaps after its own name:
 /// `CMake Warning at`, `Error connecting to`. In `Error rate is 0`, it is a part of a noun.
 #[inline]
-fn of_heading(record: &[u8]) -> Option<Severity> {
+pub(crate) fn of_heading(record: &[u8]) -> Option<Severity> {
     let name_bytes = record.iter().take_while(|byte| byte.is_ascii_alphabetic()).count();
     let after_name = record[name_bytes..].strip_prefix(b" ")?;
 

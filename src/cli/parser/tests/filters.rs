@@ -14,6 +14,7 @@ fn a_record_is_dropped_by_what_cat_would_find() {
     for (flags, kept) in [
         (&["--drop=^GET /health "][..], "handled paid probed"),
         (&["--drop=/health"], "probed"),
+        (&[r#"--drop="status":200"#], "GET paid probed"),
         (&["--drop=status=2..", "--drop=path=/ready$"], "GET paid"),
         (&["--drop-where=request.uri=/health", "--drop-where=path=/ready"], "GET paid"),
         (&["--drop-where=status=402"], "GET handled probed"),
@@ -48,4 +49,13 @@ fn only_a_trace_that_no_logger_has_written_is_a_bare_one() {
     }
     let sent = Vec::from_iter(program.end().into_iter().map(|sent| sent.text));
     assert_eq!(sent, [java, python, &server]);
+}
+
+#[test]
+fn no_error_is_dropped_for_a_line_that_shares_its_record() {
+    let trace = "java.io.IOException: reset\n\tat a.B.c(B.java:1)";
+    for text in ["ERROR db down\nGET health".to_owned(), format!("INFO GET health\n{trace}")] {
+        let found = records(&["--drop=GET health"], &[&text]);
+        assert!(matches!(&found[..], [record] if record.ends_with(&text)), "{found:?}");
+    }
 }

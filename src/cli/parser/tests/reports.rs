@@ -95,3 +95,16 @@ fn a_boxed_traceback_is_one_record_with_its_exception() {
         ("INFO", "╭─ Options ─╮\n│ --error │\n╰──╯"),
     ]);
 }
+
+#[test]
+fn a_log_line_neither_imitates_a_report_nor_disappears_into_one() {
+    assert_events(&[
+        ("INFO", "INFO login failed for panic recovered:"),
+        ("ERROR", "ERROR disk full"),
+        ("INFO", "INFO next"),
+        ("INFO", "┌ start"),
+        ("ERROR", "│ ERROR failed"),
+        ("WARN", "2027-01-08 19:59:34.211528 W | auth: unsigned token"),
+        ("INFO", "INFO report:\n\nError starting the context"),
+    ]);
+}

@@ -233,7 +233,8 @@ impl Policy {
 
     fn is_filtered(&self, message: &Message<'_>, fields: Fields<'_>) -> bool {
         let Message { severity, wall_nanos, text, .. } = *message;
-        severity < self.filter.severity_min || self.filter.drops(wall_nanos, severity, text, fields)
+        severity < self.filter.severity_min
+            || self.filter.drops(wall_nanos, severity, text, text, fields)
     }
 
     /// Like [`Policy::encode`], but `message` may be one fragment of a longer message. `first_part`

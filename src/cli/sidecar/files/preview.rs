@@ -129,7 +129,7 @@ fn has_start(input: Block<'_>, format: &Format) -> bool {
     let mut decoded = Vec::new();
     let text = charset.decode(&input.bytes[charset.bom_bytes..], true, &mut decoded);
 
-    let mut scratch = Vec::new();
+    let mut scratch = containers::Scratch::default();
     text.split(|byte| *byte == b'\n').any(|entry| {
         let text = containers::parse_entry(entry, &mut scratch).map_or(entry, |(_, text)| text);
         format.records.matches(line::without_line_ending(text))

@@ -1,7 +1,7 @@
 //! `cat --search`: a regular expression for the whole record.
 //!
-//! Spelling a record is slow, so the stored bytes are first searched for the text that the expression
-//! requires (see `required`).
+//! Spelling a record is slow, so the stored bytes are first searched for the text that the
+//! expression requires (see `required`).
 
 use std::ops::RangeInclusive;
 

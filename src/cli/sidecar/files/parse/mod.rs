@@ -76,12 +76,12 @@ pub(crate) struct FileParser {
     pub(crate) lines: Parser,
     /// The offset of the last hole that was skipped, until the caller takes it.
     pub(crate) hole: Option<u64>,
-    scratch: Vec<u8>,
+    scratch: containers::Scratch,
 }
 
 impl FileParser {
     pub(crate) fn new(record_bytes_max: usize) -> Self {
-        Self { lines: Parser::new(record_bytes_max), hole: None, scratch: Vec::new() }
+        Self { lines: Parser::new(record_bytes_max), hole: None, scratch: Default::default() }
     }
 
     /// Emits the complete records of `block` until `sink` is full. Returns the bytes consumed.
