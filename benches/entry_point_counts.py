@@ -74,7 +74,7 @@ CASES = [
     Case("JSON, one line per write", as_json, 14_500, Source.PIPE_LINE_BY_LINE),
     Case("Text in the sidecar", lambda _, text: text, 5_850, Source.FILE),
     Case("JSON in the sidecar", as_json, 8_300, Source.FILE),
-    Case("Text in a container's log", as_cri, 9_000, Source.FILE),
+    Case("Text in a container's log", as_cri, 6_450, Source.FILE),
 ]
 
 

@@ -206,8 +206,10 @@ impl<'a> Emitter<'a> {
         fields.clear();
         *count = 0;
 
-        if let Some(stream) = raw.stream {
+        if !resource.fields().is_empty() {
             fields.extend(resource.fields());
+        }
+        if let Some(stream) = raw.stream {
             fields.push_encoded(b"stream", Kind::String, stream.as_bytes());
         }
         if raw.part > 0 {

@@ -105,10 +105,10 @@ impl Filter {
         for (name, value) in attributes {
             match value {
                 Value::Map(members) if name == RESOURCE_NAME.as_bytes() => {
-                    _ = fields.extend(members)
+                    fields.extend(members);
                 }
                 _ if is_reserved(name) => {}
-                _ => _ = fields.push(name, value),
+                _ => fields.push(name, value),
             }
         }
 

@@ -335,7 +335,7 @@ fn without_blank_lines(record: &[u8]) -> &[u8] {
 }
 
 /// Returns whether two lines begin alike but for several digits, as with a time in any format.
-#[inline]
+#[inline(always)]
 fn has_same_header(record: &[u8], line: &[u8]) -> bool {
     let (Some(first), Some(second)) = (record.first_chunk(), line.first_chunk()) else {
         return false;

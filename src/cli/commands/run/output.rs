@@ -1,7 +1,7 @@
 //! Passes the parser's records to the client, under the rules for their levels and loggers.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU8, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use logdrive::config::Directives;
 use logdrive::internals::cli::client::{AdapterApi, Call, Framework, Reach, Route};
@@ -14,17 +14,17 @@ use memchr::memmem;
 const LOGGER_FIELD: &str = "logger";
 
 /// The program's own filter, as far as its lines show it. A temporary level cannot lower that.
+#[derive(Default)]
 struct ProgramLevel {
-    /// The number of the lowest severity that it has printed, or that of INFO.
-    lowest: AtomicU8,
+    /// Whether it has printed a line below INFO.
+    is_verbose: AtomicBool,
 }
 
 impl Framework for ProgramLevel {
     fn follow(&self, directives: &Directives) -> Reach {
-        // Relaxed: the number guards no other data.
-        let lowest = self.lowest.load(Ordering::Relaxed);
-        let has_printed = |wanted: u8| lowest <= wanted || lowest < Severity::Info as u8;
-        if directives.lowest().is_none_or(|wanted| has_printed(wanted.number())) {
+        // Relaxed: the flag guards no other data.
+        let is_verbose = self.is_verbose.load(Ordering::Relaxed);
+        if is_verbose || directives.lowest().is_none_or(|it| it.number() >= Severity::Info as u8) {
             return Reach::Complete;
         }
 
@@ -41,8 +41,7 @@ pub(super) struct Output<'a> {
 
 impl<'a> Output<'a> {
     pub(super) fn new(client: &'a Client) -> Self {
-        let lowest = AtomicU8::new(Severity::Info as u8);
-        Self { client, program_level: Arc::new(ProgramLevel { lowest }) }
+        Self { client, program_level: Arc::default() }
     }
 
     /// Lets `logdrive level` say so if the program does not print what a level asks for.
@@ -52,25 +51,34 @@ impl<'a> Output<'a> {
     }
 
     /// Sends a record of the program's lines.
-    #[inline]
+    #[inline(always)]
     pub(super) fn send_printed(&self, severity: Severity, body: Structured<'_>) {
+        let adapter = AdapterApi::of(self.client);
+        if severity < Severity::Info || may_be_object(body.text) || adapter.needs_origin(severity) {
+            self.send_unusual(severity, &body);
+        } else if let Some(route) = adapter.route(severity, Call::default()) {
+            let _counted_and_reported = adapter.write_message(route, None, body, Tag::default());
+        }
+    }
+
+    // Out of line, so that the usual record is not copied for it.
+    #[inline(never)]
+    fn send_unusual(&self, severity: Severity, body: &Structured<'_>) {
         if severity < Severity::Info {
             // Relaxed: see `follow`.
-            self.program_level.lowest.fetch_min(severity as u8, Ordering::Relaxed);
+            self.program_level.is_verbose.store(true, Ordering::Relaxed);
         }
-        without_outcome(body, |body| self.send(severity, body));
+        without_outcome(*body, |body| self.send(severity, body));
     }
 
     /// By default, this waits for room in the rings during a burst, but not in an outage.
-    #[inline(always)]
     pub(super) fn send(&self, severity: Severity, body: Structured<'_>) {
         if !self.client.is_enabled(severity) {
             return;
         }
 
         let adapter = AdapterApi::of(self.client);
-        let call = if adapter.needs_origin(severity) { call_of(body) } else { Call::default() };
-        if let Some(route) = adapter.route(severity, call) {
+        if let Some(route) = adapter.route(severity, call_of(body)) {
             let _counted_and_reported = adapter.write_message(route, None, body, Tag::default());
         }
     }
@@ -104,11 +112,14 @@ fn call_of(body: Structured<'_>) -> Call<'_> {
 
 /// Calls `send` with `body`. If its message is a JSON object, whose members `passthrough` or a
 /// store may turn into attributes, the one that would imitate the last record is renamed.
-#[inline(always)]
 fn without_outcome(body: Structured<'_>, send: impl FnOnce(Structured<'_>)) {
-    let may_be_object = matches!(body.text, [b'{' | ..=b' ', ..]);
-    let renamed = if may_be_object { rename_outcome(body.text) } else { None };
+    let renamed = rename_outcome(body.text);
     send(Structured { text: renamed.as_deref().unwrap_or(body.text), ..body });
+}
+
+#[inline]
+fn may_be_object(text: &[u8]) -> bool {
+    matches!(text, [b'{' | ..=b' ', ..])
 }
 
 fn rename_outcome(object: &[u8]) -> Option<Vec<u8>> {
