@@ -356,7 +356,13 @@ fn is_object(line: &[u8]) -> bool {
 }
 
 /// Whether a record is a stack trace without a log line before it.
+#[inline]
 pub(crate) fn is_bare_trace(record: &[u8]) -> bool {
+    // Most log lines begin like this, and no trace does.
+    if matches!(record, [b'0'..=b'9' | b'{', ..]) {
+        return false;
+    }
+
     let Some(end) = memchr::memchr(b'\n', record) else { return false };
     starts_trace(&record[..end])
 }
