@@ -400,7 +400,7 @@ fn the_tools_reach_a_running_client() {
             machine.logdrive(platform, &["top", "--once"]).contains(&machine.name)
         });
 
-        let mut level = machine.command(platform, &["level", &machine.name, "debug"]);
+        let mut level = machine.command(platform, &["level", &machine.name, "warn"]);
         let output = level.output().unwrap();
         assert!(output.status.success(), "{platform}: {output:?}");
 
