@@ -32,7 +32,7 @@ const NAME_CHARS_MAX: usize = 64;
 #[command(override_usage = "logdrive run [OPTIONS] -- <PROGRAM> [ARGUMENT]...")]
 #[command(after_help = "Examples:
   logdrive run --to 'stderr://?format=json' -- date
-  LOGDRIVE_URL='kafka://broker:9092/app?name=shop' logdrive run -- java -jar shop.jar
+  LOGDRIVE_URL='kafka://broker:9092/app?name=shop' logdrive run -- ./shop
   LOGDRIVE_NAME=shop logdrive run --errors-only -- python3 shop.py")]
 pub(crate) struct Arguments {
     /// Destination, as SCHEME://HOST:PORT,.../TOPIC?OPTION=VALUE [default: $LOGDRIVE_URL].

@@ -74,9 +74,9 @@ const WATCH_UNTIL: When = When::Ago(Duration::from_secs(60));
 /// See docs/verification.md.
 #[derive(clap::Args)]
 #[command(after_help = "Examples:
-  logdrive verify --since 1h --until 1m --name shop receiver1/logs receiver2/logs
-  logdrive verify --watch --metrics 127.0.0.1:9599 receivers://logs1:9092,logs2:9092/app
-  logdrive verify --since 1h --until 1m 'kafka://broker:9092/app?watermarks.topic=marks'
+  logdrive verify --since 1h --until 1m --name shop logs1 logs2
+  logdrive verify --watch --metrics 127.0.0.1:9599 receivers://logs:9092/app
+  logdrive verify --until 1m 'kafka://broker:9092/app?watermarks.topic=marks'
   logdrive verify --since 1h --until 1m - < export.jsonl")]
 pub(crate) struct Arguments {
     /// Receiver data directories, `-` for an export, or receivers://, kafka:// or elasticsearch://

@@ -15,6 +15,9 @@ use regex::Regex;
 
 use crate::support::REPOSITORY;
 
+/// `--help` wraps a longer example, which could then not be pasted.
+const HELP_COLUMNS: usize = 80;
+
 #[test]
 fn the_page_of_commands_is_current() {
     let mut root = command().disable_help_subcommand(true);
@@ -85,6 +88,7 @@ fn describe_command(command: &mut Command) -> String {
     let usage = command.render_usage().to_string().replace("Usage: ", "");
     let about = command.get_long_about().or(command.get_about()).unwrap().to_string();
     let examples = command.get_after_help().expect("every command has an example").to_string();
+    assert!(examples.lines().all(|line| line.len() <= HELP_COLUMNS), "too wide: {examples}");
     let examples = Vec::from_iter(examples.lines().skip(1).map(str::trim)).join("\n");
     let (name, about) = (command.get_name(), markdown(&about));
     let mut text = format!("\n## {name}\n\n```sh\n{examples}\n```\n\n{about}\n\n");
