@@ -196,6 +196,23 @@ fn a_backlog_waits_where_it_lasts_longest_and_nothing_stays_afterwards() {
 }
 
 #[test]
+fn a_backlog_in_a_container_leaves_no_secret_on_the_disk() {
+    const SECRET: &str = "Zx81kQp0Lm33vBn7Tt";
+    // The lines fill several chunks of the ring.
+    let script = format!("seq -f 'old %g password={SECRET}' 2000");
+    let machine = Machine::new();
+    machine.logdrive(CONTAINER, &["run", "--set=close.deadline=1s", "--", "sh", "-c", &script]);
+
+    let [slot] = &machine.slots(OWN_DISK)[..] else { panic!("there is one slot") };
+    let arena = std::fs::read(slot.join("arena")).unwrap();
+    assert!(!arena.windows(SECRET.len()).any(|bytes| bytes == SECRET.as_bytes()));
+
+    let _receiver = machine.receive();
+    assert_eq!(machine.serve(CONTAINER), "new\n");
+    assert_eq!(machine.count_received("old"), 2000);
+}
+
+#[test]
 fn a_backlog_in_shared_memory_is_delivered_from_every_place() {
     for (platform, _) in PLATFORMS {
         let machine = Machine::new();

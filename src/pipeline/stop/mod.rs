@@ -15,15 +15,16 @@ use crate::pipeline::batcher::Batcher;
 use crate::pipeline::branch::Branch;
 use crate::pipeline::recovery::{survey, wait};
 use crate::pipeline::sender::Sender;
-use crate::pipeline::shared::own_end;
 use crate::pipeline::shared::spool_handle::SpoolHandle;
 use crate::pipeline::shared::wait_rules::Limits;
+use crate::pipeline::shared::{own_end, prepare};
 use crate::pipeline::telemetry::{StatsPublisher, Telemetry};
 use crate::pipeline::threads::{BatcherThread, StoppingThread};
-use crate::ring::Registry;
+use crate::ring::{Arena, Registry, erase};
 use crate::stats::monitor::Check;
 use crate::storage::slots::Scan;
 use crate::storage::spool;
+use crate::sys::memory::mapping::Mapping;
 use crate::sys::signal::signals;
 
 /// The time beyond the deadline that a thread gets to finish its current work. A thread that is
@@ -67,6 +68,19 @@ struct Stopped {
 }
 
 impl Stopped {
+    /// Erases the raw records in the arena's file. The client must have released its own mapping,
+    /// so that a late log call cannot write there.
+    // Out of line, because an `Arena` would enlarge the stack frame of every close.
+    #[inline(never)]
+    fn erase_rings(&self, telemetry: &Telemetry) {
+        // Recovery removes a file that cannot be opened now.
+        let Ok(mapping) = Mapping::open(&self.own.slot.arena_path()) else { return };
+        let options = prepare::ring_options(telemetry.settings(), prepare::ARENA_BYTES_MAX);
+        if let Ok(arena) = Arena::open(mapping, &options) {
+            erase::committed_records(&arena);
+        }
+    }
+
     /// Removes the slot or leaves it to the next run. Returns whether it is drained.
     fn close(mut self, telemetry: &Telemetry) -> bool {
         let is_drained = remove_drained(self.own, self.must_stay);
@@ -159,6 +173,12 @@ impl Stopping {
         // A thread that hangs may still use the arena.
         if joined.iter().all(|it| it.stopped.is_some()) {
             self.main.arena.release();
+
+            // All destinations share the arena's file.
+            let mut stopped = joined.iter().filter_map(|it| it.stopped.as_ref());
+            if let Some(staying) = stopped.find(|it| it.must_stay || !it.own.reader.is_drained()) {
+                staying.erase_rings(&self.main);
+            }
         }
 
         let mut is_complete = true;
