@@ -154,23 +154,31 @@ impl Prepared {
         }
 
         let backpressure = Backpressure::new(shared.instance, slot_dirs, shared.notifier.clone());
-        let mut batcher = Batcher::new(
-            shared.clone(),
-            source::with_rings(rings, others),
-            arena.clone(),
-            workers,
-            writer,
-            backpressure,
-            durability,
-        );
+        let mut parts = box_out_of_line(|| {
+            let batcher = Batcher::new(
+                shared.clone(),
+                source::with_rings(rings, others),
+                arena.clone(),
+                workers,
+                writer,
+                backpressure,
+                durability,
+            );
+            BatcherParts { batcher, publisher }
+        });
         if needs_recovery && shared.settings.spool.full != SpoolFull::DropOldest {
             // A process of a crash loop may log all its records before its batcher runs.
-            batcher.admit();
+            parts.batcher.admit();
         }
 
-        let batcher = Some(Box::new(BatcherParts { batcher, publisher }));
         let resumption = direct.resumption(shared.destination);
-        let threads = Arc::new(Threads::new(&shared, batcher, adoption, sender, resumption));
+        let threads = Arc::new(Threads::new(&shared, Some(parts), adoption, sender, resumption));
         Branch { telemetry, threads, starts_now, is_on_default_disk }
     }
+}
+
+// Out of line, so that the large value has left the stack before recovery runs on it.
+#[inline(never)]
+fn box_out_of_line<T>(build: impl FnOnce() -> T) -> Box<T> {
+    Box::new(build())
 }
