@@ -49,6 +49,10 @@ impl Inherited {
 
     /// Applies them to a forked child. Async-signal-safe.
     pub(super) fn restore(&self) {
+        // This discards a pending Ctrl-Z. The parent waits for `exec`, and would not notice a stop.
+        // SAFETY: the disposition is not a handler.
+        unsafe { libc::signal(libc::SIGTSTP, libc::SIG_IGN) };
+
         for (signal, disposition) in &self.dispositions {
             // SAFETY: the disposition is not a handler.
             unsafe { libc::signal(*signal, *disposition) };
