@@ -206,7 +206,7 @@ class Programs:
 
     def start(self, source: str, *arguments: str, **keywords: object) -> subprocess.Popen:
         command = [sys.executable, str(self.write(source)), *arguments]
-        return subprocess.Popen(command, text=True, stdout=subprocess.PIPE, **keywords)
+        return subprocess.Popen(command, text=True, **{"stdout": subprocess.PIPE, **keywords})
 
     def run(self, source: str, *arguments: str, flags: tuple[str, ...] = ()) -> str:
         """What it printed; it must end by itself, with status 0 and nothing on standard error."""

@@ -1,8 +1,13 @@
 """What a program without options delivers at its end, and what its signals do."""
 
+import os
+import pty
 import signal
+import subprocess
+import termios
 
 import pytest
+from conftest import PATIENCE_SECONDS
 
 
 @pytest.mark.parametrize("name", ["SIGTERM", "SIGHUP"])
@@ -19,6 +24,23 @@ def test_a_stop_signal_delivers_also_after_a_handler_has_come_and_gone(programs,
     """
     assert programs.start(source, f"receivers://{receiver.address}/app-logs?linger=10s").wait() == -getattr(signal, name)
     assert receiver.messages() == ["first", "last"]
+
+
+def test_curses_restores_the_terminal_at_sigterm(programs, receiver):
+    source = """
+        import curses, os, signal, sys, logdrive
+        logdrive.Client(sys.argv[1]).info("first")
+        os.environ["TERM"] = "xterm"
+        curses.initscr()
+        curses.noecho()
+        curses.cbreak()
+        os.kill(os.getpid(), signal.SIGTERM)
+    """
+    controller, terminal = pty.openpty()
+    with os.fdopen(controller, "rb"), os.fdopen(terminal, "rb"):
+        before = termios.tcgetattr(terminal)
+        assert programs.start(source, receiver.url(), stdin=terminal, stdout=terminal).wait() != 0
+        assert termios.tcgetattr(terminal) == before
 
 
 def test_none_of_our_threads_takes_a_signal(programs, receiver):
@@ -54,3 +76,22 @@ def test_a_parent_that_has_not_logged_answers_for_its_workers(programs, down, me
             assert not follower.flush(0.1) and not follower.stop(0.1)
     """
     programs.run(source, down, method)
+
+
+def test_a_watchdog_ends_the_process_while_a_handler_is_locked(programs, down):
+    source = """
+        import logging, os, threading
+        logging.basicConfig(level="INFO", filename=os.devnull)
+        logging.captureWarnings(True)
+        logging.info("first")
+        logging.root.handlers[0].acquire()
+        threading.Thread(target=os._exit, args=[9]).start()
+        threading.Event().wait()
+    """
+    variables = {**os.environ, "PYTHON_LOGDRIVE_URL": down, "LOGDRIVE_CLOSE_DEADLINE": "100ms"}
+    with programs.start(source, env=variables, stderr=subprocess.PIPE) as program:
+        try:
+            assert program.wait(PATIENCE_SECONDS) == 9
+        finally:
+            program.kill()
+        assert "1 record" in program.stderr.read()

@@ -179,8 +179,19 @@ pub(crate) fn install_stand_in(hook: fn()) {
         action.sa_sigaction == SIG_DFL && action.sa_flags & libc::SA_RESETHAND == 0
     };
     for signal in WITH_STAND_IN {
-        replace_action(signal, is_unhandled, &action);
+        // ncurses restores the terminal at SIGTERM only if it has found the default action.
+        if signal != libc::SIGTERM || !is_interactive() {
+            replace_action(signal, is_unhandled, &action);
+        }
     }
+}
+
+fn is_interactive() -> bool {
+    let _errno = errno::save();
+    // SAFETY: the call takes no pointers, and accepts a closed descriptor.
+    [libc::STDIN_FILENO, libc::STDOUT_FILENO]
+        .iter()
+        .all(|number| unsafe { libc::isatty(*number) } == 1)
 }
 
 /// Restores the default action wherever the stand-in is still installed.

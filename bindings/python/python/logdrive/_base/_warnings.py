@@ -34,6 +34,8 @@ _ADVICE = "is on the container's own root file system"
 _closed_clients: collections.deque[_Client] = collections.deque(maxlen=_CLOSED_CLIENTS_MAX)
 # Whether standard error has shown the warning of an outage.
 _has_shown_outage = False
+# Whether `os._exit` or an `exec` is closing a client.
+is_exiting_abruptly = False
 
 
 def issue(warning: DeliveryWarning, stacklevel: int = 1) -> None:
@@ -49,7 +51,7 @@ def issue(warning: DeliveryWarning, stacklevel: int = 1) -> None:
     is_ignored = is_filtered(warning, module)
     _has_shown_outage |= warning.kind == "outage" and not is_ignored and not _is_recorded()
     # With the advice nothing has failed, so a filter must not turn it into an error.
-    if _ADVICE in str(warning) or _may_wait_for_itself():
+    if _ADVICE in str(warning) or _may_wait_for_ever():
         if not is_ignored:
             write_to_real_stderr(str(warning))
         return
@@ -78,10 +80,14 @@ def _is_captured() -> bool:
     return getattr(warnings.showwarning, "__module__", None) != "_py_warnings"
 
 
-def _may_wait_for_itself() -> bool:
-    """The thread that reads a queue of loguru never continues if a warning leads to that queue while it is full."""
+def _may_wait_for_ever() -> bool:
+    """Whether a warning that leads to a logging framework may never return.
+
+    The thread that reads a queue of loguru would wait for itself while that is full. A watchdog calls `os._exit`
+    because another thread hangs, perhaps with the lock of a handler.
+    """
     is_reader = "loguru" in sys.modules and threading.current_thread().name.startswith("loguru-writer")
-    return is_reader and (_is_captured() or _is_redirected())
+    return (is_reader or is_exiting_abruptly) and (_is_captured() or _is_redirected())
 
 
 def _is_worker() -> bool:

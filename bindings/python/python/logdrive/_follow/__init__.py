@@ -159,7 +159,13 @@ def _close_for_abrupt_exit(status: int) -> None:
     client = current._take_client()
     if status:
         client.dump()
-    client.close()
+
+    _warnings.is_exiting_abruptly = True
+    try:
+        client.close()
+    finally:
+        # An `exec` may fail.
+        _warnings.is_exiting_abruptly = False
 
 
 class Follower:
