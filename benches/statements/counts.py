@@ -25,7 +25,8 @@ COLUMNS = ("Instructions", "Taken jumps", "Code lines", "Data lines")
 LIMITS = {
     "cpp": Counts(128, 3, 10, 15.5),
     "cpp-1000": Counts(135, math.inf, math.inf, math.inf),
-    "cpp-kv": Counts(165, 3.9, 12.3, 17.7),
+    # GCC 16 lays this call out with one more jump than GCC 12, and with fewer instructions.
+    "cpp-kv": Counts(165, 4.8, 12.3, 17.7),
     "cpp-named": Counts(128, 2.2, 10, 15),
     "cpp-five": Counts(135, 2.2, 10.3, 15),
     "cpp-scoped": Counts(128, 2.2, 10, 15),

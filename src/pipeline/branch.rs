@@ -89,15 +89,18 @@ impl Prepared {
             reclaim::run(&slot_dirs, scan, &settings, &clock, &counters.batch);
         }
 
-        let topic_metadata = prepare::topic_metadata(&settings);
-        let encoder = Box::new(Encoder::new(settings.clone(), topic_metadata.clone(), pid)?);
-        let (stores, ()) = Stores::make(&slot_dirs, &settings, *descriptors, add)?;
-        let needs_recovery = !was_vacant && slot_dirs.inventory(scan).needs_recovery();
+        out_of_line(|| {
+            let topic_metadata = prepare::topic_metadata(&settings);
+            let encoder = Box::new(Encoder::new(settings.clone(), topic_metadata.clone(), pid)?);
+            let (stores, ()) = Stores::make(&slot_dirs, &settings, *descriptors, add)?;
+            let needs_recovery = !was_vacant && slot_dirs.inventory(scan).needs_recovery();
 
-        let tracker = FlushTracker::default();
-        let shared = stores.share(settings, clock, topic_metadata, tracker, counters, local_output);
-        let new_encoder = workers::further_encoders(&shared, pid);
-        Ok(Self { stores, shared, slot_dirs, was_vacant, needs_recovery, encoder, new_encoder })
+            let tracker = FlushTracker::default();
+            let shared =
+                stores.share(settings, clock, topic_metadata, tracker, counters, local_output);
+            let new_encoder = workers::further_encoders(&shared, pid);
+            Ok(Self { stores, shared, slot_dirs, was_vacant, needs_recovery, encoder, new_encoder })
+        })
     }
 
     /// Returns why the spool has begun in memory, if it should be on a disk that no option names.
@@ -154,7 +157,7 @@ impl Prepared {
         }
 
         let backpressure = Backpressure::new(shared.instance, slot_dirs, shared.notifier.clone());
-        let mut parts = box_out_of_line(|| {
+        let mut parts = out_of_line(|| {
             let batcher = Batcher::new(
                 shared.clone(),
                 source::with_rings(rings, others),
@@ -164,7 +167,7 @@ impl Prepared {
                 backpressure,
                 durability,
             );
-            BatcherParts { batcher, publisher }
+            Box::new(BatcherParts { batcher, publisher })
         });
         if needs_recovery && shared.settings.spool.full != SpoolFull::DropOldest {
             // A process of a crash loop may log all its records before its batcher runs.
@@ -177,8 +180,9 @@ impl Prepared {
     }
 }
 
-// Out of line, so that the large value has left the stack before recovery runs on it.
+/// Runs a `step` that has large temporary values in a stack frame of its own.
+// Not inlined, so that those values are not on the stack while recovery runs.
 #[inline(never)]
-fn box_out_of_line<T>(build: impl FnOnce() -> T) -> Box<T> {
-    Box::new(build())
+fn out_of_line<T>(step: impl FnOnce() -> T) -> T {
+    step()
 }
