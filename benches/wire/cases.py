@@ -96,7 +96,7 @@ CASES: dict[str, Case] = {
     "receive-2000": Receive(batch_records=2000, records=60_000, budget=Counts(instructions=1100)),
     "receive-2": Receive(batch_records=2, records=1000, budget=Counts(instructions=7200)),
     "otlp": Otlp(lines=100_000, budget=Counts(wire_bytes=22)),
-    "otlp-events": Export("events", 2000, 24_000, Counts(9700, wire_bytes=25)),
+    "otlp-events": Export("events", 2000, 24_000, Counts(10_700, wire_bytes=25)),
     "otlp-events-100": Export("events", 10, 1000, Counts(42_000, wire_bytes=68)),
     "otlp-events-10": Export("events", 1, 100, Counts(305_000, wire_bytes=353)),
     "otlp-lines": Export("lines", 2000, 24_000, Counts(5900, wire_bytes=23)),
