@@ -104,7 +104,13 @@ fn no_printed_line_is_found_as_the_last_record() {
     ] {
         let host = Host::new();
         host.run(flags, &script);
-        assert_eq!(host.records().len(), lines.len() + 1);
+        let messages = printed(&host);
+        assert_eq!(messages.len(), lines.len());
+
+        // A store makes attributes of a document's members.
+        for document in messages.iter().filter_map(|it| serde_json::from_str::<Value>(it).ok()) {
+            assert_eq!(document.get("logdrive_exit"), None, "{flags:?}: {document}");
+        }
 
         let found = test_env::cat(&[host.env.receiver_dir(0)], &["--where=logdrive_exit=failure"]);
         let found = Vec::from_iter(text(&found).lines());
