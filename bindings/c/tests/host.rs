@@ -96,6 +96,20 @@ fn a_signal_that_has_interrupted_malloc_flushes_and_kills() {
 }
 
 #[test]
+fn a_signal_that_has_interrupted_a_small_stack_flushes_and_kills() {
+    let host = Host::new();
+    let alone = host.run("terminated-on-small-stack", "-");
+
+    // The option installs another handler than the default does.
+    for options in ["", "&flush_on_signal=true"] {
+        let receiver = Receiver::start();
+        let url = format!("{}&linger=10s{options}", receiver.url());
+        assert_eq!(host.run("terminated-on-small-stack", &url), alone, "{options}");
+        assert_eq!(receiver.lines(&[]), "started\n", "{options}");
+    }
+}
+
+#[test]
 fn a_child_does_not_inherit_the_locks_of_a_host_name_lookup() {
     let dir = tempfile::tempdir().unwrap();
     let program = support::compile("c/lookup.c", &[], dir.path());

@@ -350,9 +350,9 @@ impl Slot {
         }
     }
 
-    fn run_hook(&self, call: impl FnOnce(&Hooks)) {
+    fn run_hook(&self, call: impl Fn(&Hooks)) {
         if let Some(hooks) = self.hooks() {
-            run_protected(|| call(hooks));
+            signal_stack::on_temporary_stack(&mut || call(hooks));
         }
     }
 }
@@ -429,16 +429,10 @@ extern "C" fn stand_in(signal: c_int, info: *mut siginfo_t, context: *mut c_void
     }
 
     if let Some(hook) = STAND_IN_HOOK.get() {
-        run_protected(hook);
+        signal_stack::on_temporary_stack(&mut || hook());
     }
     set_action(signal, &default_action());
     raise_again(signal);
-}
-
-fn run_protected(hook: impl FnOnce()) {
-    let _errno = errno::save();
-    let _blocked = signals::block_all();
-    signal_stack::with_room(hook);
 }
 
 /// The kernel discards a signal with the default action that is sent to such a process.

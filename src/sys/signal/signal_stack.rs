@@ -78,6 +78,14 @@ pub fn with_room<T>(body: impl FnOnce() -> T) -> T {
     if is_on_ordinary_stack() { run(body) } else { check_and_run(body, Signals::Deferred) }
 }
 
+/// Runs `body` on a temporary stack, for a handler that the host does not know of. Its signal can
+/// interrupt any thread or fiber, however little of that stack is left. Async-signal-safe. A panic
+/// aborts the process.
+pub(in crate::sys) fn on_temporary_stack(body: &mut dyn FnMut()) {
+    let _errno = errno::save();
+    switch_and_run(signal_stack(), Signals::Deferred, body);
+}
+
 /// Like [`with_room`], for a flush. Signals are handled during it, because it can take long.
 #[inline(always)]
 pub fn with_room_to_wait<T>(body: impl FnOnce() -> T) -> T {
@@ -124,6 +132,11 @@ fn run_where_it_fits(signals: Signals, body: &mut dyn FnMut()) {
         return body();
     }
 
+    switch_and_run(signal_stack, signals, body);
+}
+
+/// Calls `body`, which must not unwind, on a temporary stack, or in place if there is no memory.
+fn switch_and_run(signal_stack: libc::stack_t, signals: Signals, body: &mut dyn FnMut()) {
     // Once the thread has left its signal stack, the kernel would start the next handler at the top
     // of it, over the frames of this one. So signals stay blocked unless that stack is disabled.
     let mut blocked = Some(signals::block_all());
@@ -143,7 +156,8 @@ fn run_where_it_fits(signals: Signals, body: &mut dyn FnMut()) {
         body();
         ORDINARY.set(ordinary);
         blocked.get_or_insert_with(signals::block_all);
-        set_signal_stack(libc::stack_t { ss_flags: 0, ..signal_stack });
+        let ss_flags = signal_stack.ss_flags & !libc::SS_ONSTACK;
+        set_signal_stack(libc::stack_t { ss_flags, ..signal_stack });
     };
 
     let mut on_new_stack: &mut dyn FnMut() = &mut on_new_stack;
@@ -186,7 +200,7 @@ fn signal_stack() -> libc::stack_t {
 }
 
 fn set_signal_stack(stack: libc::stack_t) {
-    // SAFETY: the memory is the host's own signal stack, which is in use by its handler.
+    // SAFETY: the memory is the signal stack that the host has given this thread, if any.
     unsafe { libc::sigaltstack(&raw const stack, ptr::null_mut()) };
 }
 

@@ -129,6 +129,11 @@ static void *crash(void *argument) {
   return argument;
 }
 
+static void *terminate(void *argument) {
+  raise(SIGTERM);
+  return argument;
+}
+
 static void *open_in_thread(void *argument) {
   open_log();
   return argument;
@@ -216,6 +221,13 @@ int main(int count, char **arguments) {
     open_log();
     is_in_malloc = 1;
     raise(SIGTERM);
+  } else if (is(scenario, "terminated-on-small-stack")) {
+    pthread_attr_t small;
+    CHECK(pthread_attr_init(&small) == 0);
+    CHECK(pthread_attr_setstacksize(&small, (size_t)sysconf(_SC_THREAD_STACK_MIN)) == 0);
+    open_log();
+    pthread_t thread;
+    CHECK(pthread_create(&thread, &small, terminate, NULL) == 0 && pthread_join(thread, NULL) == 0);
   } else if (is(scenario, "daemon")) {
     open_log();
     CHECK(daemon(1, 1) == 0);
