@@ -224,7 +224,8 @@ int main(int count, char **arguments) {
   } else if (is(scenario, "terminated-on-small-stack")) {
     pthread_attr_t small;
     CHECK(pthread_attr_init(&small) == 0);
-    CHECK(pthread_attr_setstacksize(&small, (size_t)sysconf(_SC_THREAD_STACK_MIN)) == 0);
+    /* The additional page is for the frames of an unoptimised library. */
+    CHECK(pthread_attr_setstacksize(&small, (size_t)sysconf(_SC_THREAD_STACK_MIN) + 4096) == 0);
     open_log();
     pthread_t thread;
     CHECK(pthread_create(&thread, &small, terminate, NULL) == 0 && pthread_join(thread, NULL) == 0);
