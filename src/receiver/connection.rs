@@ -133,7 +133,7 @@ impl Connection {
     }
 
     pub(crate) fn is_handshaking(&self) -> bool {
-        !self.is_established
+        self.socket.tls().is_some() && !self.is_established
     }
 
     /// Returns the first request in the receive buffer, or `None` if it has not fully arrived.

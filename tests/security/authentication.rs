@@ -147,3 +147,24 @@ fn invalid_credential_files_fail_at_startup() {
         assert!(!text.contains("wonder") && !text.contains("PRIVATE"), "{text}");
     }
 }
+
+#[test]
+fn a_reset_is_no_failed_handshake_without_tls() {
+    let env = TestEnv::new();
+    let receiver = start(&env.receiver_dir(0), &[]);
+
+    // The receiver is stopped, so that the reset arrives before its first read.
+    support::process::signal(receiver.id(), "STOP");
+    let health_check = TcpStream::connect(receiver.address).unwrap();
+    socket2::SockRef::from(&health_check).set_linger(Some(Duration::ZERO)).unwrap();
+    drop(health_check);
+    support::process::signal(receiver.id(), "CONT");
+
+    // The answer to a later connection shows that the receiver has got to the first.
+    let mut later = support::Client::connect(receiver.address);
+    later.produce("lines", &BatchSpec::of(0, 3).batch()).unwrap();
+
+    let (_, summary) = receiver.terminate();
+    assert!(summary.contains("over 2 connections"), "{summary}");
+    assert!(!summary.contains("refused"), "{summary}");
+}
