@@ -6,6 +6,7 @@
 #include <string.h>
 #include <sys/mman.h>
 #include <sys/resource.h>
+#include <ucontext.h>
 #include <unistd.h>
 
 #include "check.h"
@@ -129,10 +130,7 @@ static void *crash(void *argument) {
   return argument;
 }
 
-static void *terminate(void *argument) {
-  raise(SIGTERM);
-  return argument;
-}
+static void terminate(void) { raise(SIGTERM); }
 
 static void *open_in_thread(void *argument) {
   open_log();
@@ -142,6 +140,21 @@ static void *open_in_thread(void *argument) {
 static void in_thread(void *(*body)(void *)) {
   pthread_t thread;
   CHECK(pthread_create(&thread, NULL, body, NULL) == 0 && pthread_join(thread, NULL) == 0);
+}
+
+/* Runs `body` as a fiber whose stack holds a signal frame and 4 KiB. An overflow is a fault. */
+static void on_small_stack(void (*body)(void)) {
+  const size_t guard_bytes = 64 << 10;
+  const size_t bytes = (size_t)sysconf(_SC_MINSIGSTKSZ) + 4096;
+  char *memory = mmap(NULL, guard_bytes + bytes, PROT_NONE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+  CHECK(memory != MAP_FAILED && mprotect(memory + guard_bytes, bytes, PROT_READ | PROT_WRITE) == 0);
+
+  ucontext_t fiber;
+  CHECK(getcontext(&fiber) == 0);
+  fiber.uc_stack = (stack_t){.ss_sp = memory + guard_bytes, .ss_size = bytes};
+  fiber.uc_link = NULL;
+  makecontext(&fiber, body, 0);
+  setcontext(&fiber);
 }
 
 /* Ends the process before the exit handlers that were registered earlier. */
@@ -222,13 +235,8 @@ int main(int count, char **arguments) {
     is_in_malloc = 1;
     raise(SIGTERM);
   } else if (is(scenario, "terminated-on-small-stack")) {
-    pthread_attr_t small;
-    CHECK(pthread_attr_init(&small) == 0);
-    /* The additional page is for the frames of an unoptimised library. */
-    CHECK(pthread_attr_setstacksize(&small, (size_t)sysconf(_SC_THREAD_STACK_MIN) + 4096) == 0);
     open_log();
-    pthread_t thread;
-    CHECK(pthread_create(&thread, &small, terminate, NULL) == 0 && pthread_join(thread, NULL) == 0);
+    on_small_stack(terminate);
   } else if (is(scenario, "daemon")) {
     open_log();
     CHECK(daemon(1, 1) == 0);
