@@ -20,6 +20,13 @@ POLL_SECONDS = 0.01
 _PR_SET_CHILD_SUBREAPER = 36
 
 
+def _pidfd_open(pid: int) -> int:
+    """A Python that was built for old kernels lacks `os.pidfd_open`."""
+    descriptor = ctypes.CDLL(None, use_errno=True).pidfd_open(pid, 0)
+    assert descriptor >= 0, f"cannot watch process {pid}: {os.strerror(ctypes.get_errno())}"
+    return descriptor
+
+
 class Process:
     def __init__(self, command: list, directory: pathlib.Path, environment: dict[str, str], stdout: int) -> None:
         # A daemon becomes our child, so that we get its status.
@@ -78,7 +85,7 @@ class Process:
     def _ends_within(self, seconds: float) -> bool:
         if self.status is None:
             assert time.monotonic() < self.deadline, f"it has not ended after {TIMEOUT_SECONDS} s:\n{self.stderr()}"
-            with open(os.pidfd_open(self.pid)) as handle:
+            with open(_pidfd_open(self.pid)) as handle:
                 if select.select([handle], [], [], seconds)[0]:
                     self._reap()
         return self.status is not None
