@@ -78,7 +78,11 @@ class Release:
 
     def start_relay(self) -> None:
         self.relay.start("relay", self.relay.spec["containers"][0])
-        wait_until("the relay is ready", self.is_relay_ready)
+        try:
+            wait_until("the relay is ready", self.is_relay_ready)
+        except AssertionError as timeout:
+            timeout.add_note(self.podman.log("relay"))
+            raise
 
     def kill_relay(self) -> None:
         self.podman.run("rm", "--force", "--time=0", "relay")
