@@ -1,6 +1,17 @@
 # Sourced after common.sh.
 . packaging/packages.sh
 
+# Copies the shared libraries that the file $1 needs below the root directory $2.
+install_libraries() {
+    local library
+    for library in $(ldd "$1" | grep -o '/[^ ]*'); do
+        install -D "$library" "$2$library"
+    done
+
+    # The loader finds a compiler's own libraries only through its cache.
+    install -D -m 644 /etc/ld.so.cache "$2/etc/ld.so.cache"
+}
+
 # Packages the command $1 and its shared libraries below $work, as `make release` packages its
 # image. Sets `archive`, `version`, `platform` and `tree`.
 package_command_image() {
@@ -12,9 +23,7 @@ package_command_image() {
 
     install -D --strip "$1" "$tree/bin/logdrive"
     install -D -m 644 -t "$tree/share/doc/logdrive" LICENSE*
-    for library in $(ldd "$tree/bin/logdrive" | grep -o '/[^ ]*'); do
-        install -D "$library" "$work/image/$platform$library"
-    done
+    install_libraries "$tree/bin/logdrive" "$work/image/$platform"
     package_image "$platform"
 }
 
