@@ -217,12 +217,13 @@ def summary(identities: set[Identity]) -> str:
     return ", ".join(f"{count} of {source}" for source, count in sorted(counts.items()))
 
 
-def assert_lines(place: str, text: str, plan: Plan, twin: Twin, due: set[Identity], may_repeat: bool) -> None:
+def assert_lines(place: str, kind: str, text: str, plan: Plan, twin: Twin, due: set[Identity], may_repeat: bool) -> None:
     found = [(identity, line) for identity, line in parse_lines(text) if not identity[0].startswith("next")]
     for identity, line in found:
         expected = twin.texts.get(settled(identity), line if may_be_recorded(plan, identity) else None)
         assert expected is not None, f"{place} shows {identity}, which the twin hides: {line!r}"
-        if plan.preset:
+        # By default, only what goes to a server is masked.
+        if plan.preset or kind in NETWORK_OUTPUTS:
             expected = expected.replace(SECRET, "[REDACTED]")
         assert line == expected, f"{place} shows {identity} as {line!r}, and the twin as {expected!r}"
     assert twin.shows_secret or SECRET not in text, f"{place} shows the secret, which the twin hides"
@@ -259,7 +260,7 @@ def check_outputs(plan: Plan, twin: Twin, result: Result, site: Site) -> None:
         may_repeat = kind.endswith("pipe") and plan.daemon != "none"
         is_cut_short = kind == "slow_pipe" and SLOW_PIPE_NEEDS_RECOVERY.applies(plan)
         due = set() if is_cut_short else due_at_end(plan, twin, result)
-        assert_lines(place, output.text(), plan, twin, due, may_repeat)
+        assert_lines(place, kind, output.text(), plan, twin, due, may_repeat)
         assert_order(place, output.text(), plan)
 
     for output in working.values():
@@ -273,7 +274,7 @@ def check_outputs(plan: Plan, twin: Twin, result: Result, site: Site) -> None:
             site.drain(output)
         may_repeat = kind.endswith("pipe") and PIPE_REPEATS_LINES.applies(plan)
         due = due_after_recovery(plan, twin, result)
-        assert_lines(f"after the recovery, the {kind} output", output.text(), plan, twin, due, may_repeat)
+        assert_lines(f"after the recovery, the {kind} output", kind, output.text(), plan, twin, due, may_repeat)
         assert_trail(f"the {kind} output", output.text(), plan, twin)
 
 
