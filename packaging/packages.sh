@@ -58,7 +58,7 @@ add_manuals() {
     local share=$1 logdrive=("${@:2}") command
     mkdir -p "$share"/{man/man1,bash-completion/completions,fish/vendor_completions.d,zsh/site-functions}
     "${logdrive[@]}" man >"$share/man/man1/logdrive.1"
-    for command in receive ship sidecar top sites level dump metrics doctor cat verify spool drain; do
+    for command in $("${logdrive[@]}" --help | sed -n '/^Commands:/,/^  help /{/^  help /!s/^  \([a-z]\+\) .*/\1/p}'); do
         "${logdrive[@]}" man "$command" >"$share/man/man1/logdrive-$command.1"
     done
     "${logdrive[@]}" completion bash >"$share/bash-completion/completions/logdrive"

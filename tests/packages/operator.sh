@@ -9,6 +9,7 @@ root/usr/bin/logdrive ship --to "receivers://$address/app" app.log.1.gz
 [ "$(root/usr/bin/logdrive cat received | grep ERROR)" = 'ERROR second' ]
 root/usr/bin/logdrive verify received
 MANPATH=$work/root/usr/share/man man logdrive-ship | grep 'deadline' >/dev/null
+MANPATH=$work/root/usr/share/man man logdrive-run | grep 'errors-only' >/dev/null
 bash -c '. root/usr/share/bash-completion/completions/logdrive; complete -p logdrive'
 root/usr/bin/logdrive sidecar --config root/etc/logdrive/sidecar.toml --check
 if command -v systemd-analyze >/dev/null; then
