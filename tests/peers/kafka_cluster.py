@@ -346,8 +346,10 @@ class Cluster:
             admin.close()
 
     def quota(self, bytes_per_second):
+        is_kafka_3 = any(pathlib.Path(self.libs).glob("kafka-tools-3.*"))
+        package = "kafka.admin" if is_kafka_3 else "org.apache.kafka.tools"
         change = self.java(
-            1, "kafka.admin.ConfigCommand", "--bootstrap-server", self.bootstrap, "--alter",
+            1, f"{package}.ConfigCommand", "--bootstrap-server", self.bootstrap, "--alter",
             "--add-config", f"producer_byte_rate={bytes_per_second}",
             "--entity-type", "clients", "--entity-default",
         )
