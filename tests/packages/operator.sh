@@ -5,7 +5,8 @@
 
 dpkg-deb -x "$packages"/logdrive_*_"$(dpkg --print-architecture)".deb root
 printf 'first\nERROR second\n' | gzip >app.log.1.gz
-root/usr/bin/logdrive ship --to "receivers://$address/app" app.log.1.gz
+# With the default name, `verify` would also judge this host's other runs of `ship`.
+root/usr/bin/logdrive ship --to "receivers://$address/app?name=operator-$$" app.log.1.gz
 [ "$(root/usr/bin/logdrive cat received | grep ERROR)" = 'ERROR second' ]
 root/usr/bin/logdrive verify received
 MANPATH=$work/root/usr/share/man man logdrive-ship | grep 'deadline' >/dev/null

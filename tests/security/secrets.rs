@@ -66,6 +66,7 @@ fn ship(env: &TestEnv, address: std::net::SocketAddr, settings: &str) -> String 
     let output = Command::new(env!("CARGO_BIN_EXE_logdrive"))
         .args(["ship", "--json", "--deadline", "300ms", "--spool", &spool, "--to", &url])
         .arg(lines)
+        .env("LOGDRIVE_RING_DIR", env.ring_dir())
         .env("CANARY_OF_A_TEST", CANARY)
         .output()
         .unwrap();
