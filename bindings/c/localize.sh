@@ -14,7 +14,8 @@ readelf --syms --wide "$1" |
 "${LD:-ld}" -r --gc-sections --strip-debug $(sed 's/^/--undefined=/' "$work/api") "$1" -o "$work/linked.o"
 # A linker keeps one section group of each name, so another Rust library's would displace ours.
 # Embedded bitcode is large and still has the global names.
-"${OBJCOPY:-objcopy}" --keep-global-symbols="$work/api" --remove-section=.group \
+# lld has kept the debug information, in which GNU ld reports errors.
+"${OBJCOPY:-objcopy}" --keep-global-symbols="$work/api" --strip-debug --remove-section=.group \
     --remove-section=.llvmbc --remove-section=.llvmcmd "$work/linked.o" "$work/logdrive.o"
 "${AR:-ar}" rcsD "$work/liblogdrive.a" "$work/logdrive.o"
 install -m 644 "$work/liblogdrive.a" "$2"

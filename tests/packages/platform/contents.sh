@@ -59,6 +59,7 @@ check_legal() {
 check_binary logdrive/bin/logdrive
 check_library logdrive/lib/liblogdrive.so
 check_paths logdrive/lib/liblogdrive.a
+[[ $(readelf --sections --wide logdrive/lib/liblogdrive.a) != *.debug_info* ]] || refuse "liblogdrive.a has DWARF"
 check_legal logdrive/share/doc
 diff <(readelf --syms --wide logdrive/lib/liblogdrive.a | awk '$5 ~ /GLOBAL|WEAK/ && $7 != "UND" { print $8 }' | sort) \
     <(readelf --dyn-syms --wide logdrive/lib/liblogdrive.so | awk '$8 ~ /^logdrive_/ { print $8 }' | sort)
