@@ -3,5 +3,7 @@
 /// Not a test: `Application::start` runs it. Without its variables it does nothing.
 #[test]
 fn child_process() {
-    crate::support::application::run();
+    // Without optimizations, the search for secrets would take most of a test's time limit. The
+    // tests of faults are optimized, and keep it.
+    crate::support::application::run_with(&[("redact.detect", "none")]);
 }

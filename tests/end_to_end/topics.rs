@@ -74,10 +74,8 @@ fn deferred_batches_are_not_kept_in_memory() {
     const ANONYMOUS_KILOBYTES_MAX: u64 = 64 << 10;
     let (env, cluster) = (TestEnv::new(), ScriptedReceiver::start(&[], 0));
     cluster.defer(Some(b""));
-    // A debug build would spend half a minute of CPU time on searching this backlog for secrets.
     let options = format!(
-        "codec=none&redact.detect=none&spool.store=file&spool.dir={}&spool.bytes_max=256MiB\
-         &spool.full=block&ring.full=block",
+        "codec=none&spool.store=file&spool.dir={}&spool.bytes_max=256MiB&spool.full=block&ring.full=block",
         env.spool_dir().display()
     );
     let url = env.url_with_scheme("kafka", &[cluster.address], &options);

@@ -188,7 +188,13 @@ impl Drop for Application {
 }
 
 /// The application's main function. It does nothing unless its variables are set.
+#[allow(dead_code, reason = "each test binary uses its part")]
 pub fn run() {
+    run_with(&[]);
+}
+
+/// Like [`run`], with `options` in addition to those of the URL.
+pub fn run_with(options: &[(&str, &str)]) {
     let Ok(run) = std::env::var(RUN) else { return };
     let run = run.parse().unwrap();
     let records: u64 = std::env::var(RECORDS).unwrap().parse().unwrap();
@@ -196,6 +202,9 @@ pub fn run() {
     let counters = SharedCounters::open(Path::new(&path));
     count_panics(SharedCounters::open(Path::new(&path)));
     let mut config = Config::from_url(&std::env::var(URL).unwrap()).unwrap();
+    for (key, value) in options {
+        config.set(key, value).unwrap();
+    }
     if let Some(value) = crate::support::test_env::poll_wake() {
         config.set("poll.wake", &value).unwrap();
     }
