@@ -21,7 +21,7 @@ use crate::storage::spool::{BATCH_HEADER_BYTES, SEGMENT_BYTES_MAX, SendState, fo
 use crate::sys::fs::file;
 
 /// The maximum number of attempts to copy a segment file. An attempt fails if the process that owns
-/// the spool reuses the file for a new segment meanwhile.
+/// the spool trims the file meanwhile, or reuses it for a new segment.
 const READS_MAX: u32 = 3;
 
 /// Why a segment file cannot be read.
@@ -76,23 +76,28 @@ pub(crate) fn read<'a>(
         Err(error) => return Err(error.into()),
     };
 
-    let metadata = file.metadata()?;
-    if !metadata.is_file() {
-        return Err(Problem::NotAFile);
-    }
-    let file_bytes = metadata.len();
-    if !(DATA_START as u64..=SEGMENT_BYTES_MAX).contains(&file_bytes) {
-        return Err(Problem::Length(file_bytes));
-    }
-
     for _ in 0..READS_MAX {
-        if !copy(&file, file_bytes, scratch)? {
+        if !copy(&file, length(&file)?, scratch)? {
             continue;
         }
         let address = address(path, instance, scratch)?;
         return Ok(Some(Contents { address, bytes: scratch }));
     }
     Ok(None)
+}
+
+/// Returns the current length of a segment file, which recovery may trim at any time.
+fn length(file: &File) -> Result<u64, Problem> {
+    let metadata = file.metadata()?;
+    if !metadata.is_file() {
+        return Err(Problem::NotAFile);
+    }
+
+    let file_bytes = metadata.len();
+    if !(DATA_START as u64..=SEGMENT_BYTES_MAX).contains(&file_bytes) {
+        return Err(Problem::Length(file_bytes));
+    }
+    Ok(file_bytes)
 }
 
 /// Copies the file into `scratch`. Returns false if the copy is unusable, because the file was

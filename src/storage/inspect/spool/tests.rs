@@ -182,3 +182,22 @@ fn invalid_files_are_reported_and_batches_after_damage_are_counted() {
     assert_eq!(read(dir, INSTANCE).unwrap().batches, 29);
     assert!(read(&dir.join("absent"), INSTANCE).is_err());
 }
+
+#[test]
+fn a_segment_that_recovery_trims_during_the_read_is_counted() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = &dir.path().join("spool");
+    drop(spool(dir, 1, -1));
+    let segment = fs::OpenOptions::new().write(true).open(newest_segment(dir)).unwrap();
+    let trimmed_bytes = segment.metadata().unwrap().len();
+
+    for _ in 0..200 {
+        // A long copy makes it likely that the two overlap.
+        segment.set_len(4 << 20).unwrap();
+        let records = std::thread::scope(|scope| {
+            scope.spawn(|| segment.set_len(trimmed_bytes).unwrap());
+            read(dir, INSTANCE).unwrap().records
+        });
+        assert_eq!(records, 10);
+    }
+}
