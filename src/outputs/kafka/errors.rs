@@ -66,6 +66,9 @@
 //! process recovers all earlier runs. They can still be reordered if the broker expires the
 //! producer ID, if the topic is recreated, or if the spools of 16 dead processes wait for a blocked
 //! partition.
+//!
+//! A batch without keys that is not in the send log at a crash, or that a failing partition returns
+//! to the backlog, may go to another partition. It can then follow later records there.
 
 use std::fmt;
 

@@ -48,7 +48,9 @@ impl Arrived {
             if let Some(last) = last_of.insert(*partition, *number)
                 && last >= *number
             {
-                return Some(format!("{writer}: {number} behind {last} in partition {partition}"));
+                let copies = arrived.iter().filter(|(_, other)| other == number).count();
+                let place = format!("behind {last} in partition {partition}");
+                return Some(format!("{writer}: {number} {place}; copies: {copies}"));
             }
         }
         let mut numbers: Vec<u64> = arrived.iter().map(|(_, number)| *number).collect();

@@ -27,6 +27,7 @@ mod cluster;
 mod deferral_tests;
 mod log;
 mod network;
+mod order_tests;
 mod replication_tests;
 mod run;
 mod scenario;

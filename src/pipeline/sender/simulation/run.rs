@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use fastrand::Rng;
 
-use super::checker::{Checker, Counts, Exception, Kind, Record, Violation, violation};
+use super::checker::{Checker, Counts, Exception, Kind, Record, Violation, record_id, violation};
 use super::client::{Client, Environment};
 use super::network::Network;
 use super::scenario::{Action, ClientAction, FAULT_MS_MAX, Location, Scenario};
@@ -28,6 +28,8 @@ pub(super) struct Report {
     pub exceptions: BTreeMap<Exception, usize>,
     /// The history of the simulation. Empty unless tracing was enabled.
     pub trace: String,
+    /// The IDs of the records in each partition of the first topic, in offset order.
+    pub partitions: Vec<Vec<usize>>,
     /// The size on the wire of the batches that the brokers have read.
     pub received_bytes: usize,
     /// The most space that pending records have taken in the spools.
@@ -61,6 +63,9 @@ pub(super) fn play(scenario: &Scenario, is_traced: bool) -> Report {
     });
     let network = network.lock();
     let trace = network.trace.to_string();
+    let partitions = Vec::from_iter(network.cluster.topics[0].partitions.iter().map(|partition| {
+        partition.log.entries.iter().filter_map(|entry| record_id(&entry.record)).collect()
+    }));
     let received_bytes = network.cluster.received_bytes;
     let oversized_requests = network.cluster.oversized_requests;
     // The client's sockets lock the network when they are dropped.
@@ -69,6 +74,7 @@ pub(super) fn play(scenario: &Scenario, is_traced: bool) -> Report {
         result,
         exceptions: std::mem::take(&mut simulation.checker.exceptions),
         trace,
+        partitions,
         received_bytes,
         stored_bytes_max: simulation.stored_bytes_max,
         oversized_requests,

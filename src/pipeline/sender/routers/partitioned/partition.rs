@@ -31,7 +31,7 @@ use std::time::Duration;
 use crate::outputs::session::Producer;
 use crate::pipeline::backoff::RETRY;
 use crate::pipeline::sender::backlog::Backlog;
-use crate::pipeline::sender::backlog::selection::{OWN, Position, Selection};
+use crate::pipeline::sender::backlog::selection::{OWN, Position, Selection, SpoolId};
 use crate::pipeline::sender::context::SenderContext;
 use crate::pipeline::sender::routers::batch::{Encoding, PendingBatch, SendAttempt};
 use crate::pipeline::sender::routers::partitioned::obstacle::Obstacle;
@@ -388,7 +388,11 @@ impl Partition {
 
     /// Whether the batch at `index` must wait because a batch from another spool is in flight.
     pub(super) fn follows_other_spool(&self, index: usize) -> bool {
-        let spool = self.batches[index].batch.selection.spool;
+        self.awaits_other_spool(self.batches[index].batch.selection.spool)
+    }
+
+    /// Whether a batch that is not from `spool` is in flight.
+    pub(super) fn awaits_other_spool(&self, spool: SpoolId) -> bool {
         self.batches.iter().any(|it| it.flight.is_some() && it.batch.selection.spool != spool)
     }
 
