@@ -39,3 +39,23 @@ fn kills_do_not_reorder_the_records_of_a_partition() {
         }
     }
 }
+
+#[test]
+fn steady_records_with_keys_do_not_hold_up_a_backlog_without_keys() {
+    const BACKLOG: usize = 200;
+    let mut scenario = scenario(Service::default());
+    scenario.setup.options = "&batch.bytes=4KiB".into();
+    for _ in 0..BACKLOG / 10 {
+        add(&mut scenario, 1, log(10, 0, 600));
+    }
+    add(&mut scenario, 2, Action::Client(ClientAction::Kill));
+
+    // Several groups in each round trip keep a batch in flight at all times.
+    for at_ms in (5..5_000).step_by(5) {
+        add(&mut scenario, at_ms, log(1, 100, 20));
+    }
+
+    let ids = play(&scenario).partitions.remove(0);
+    let backlog_end = ids.iter().rposition(|id| *id < BACKLOG).unwrap();
+    assert!(backlog_end < ids.len() * 3 / 4, "{backlog_end} of {}", ids.len());
+}

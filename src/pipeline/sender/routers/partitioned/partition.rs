@@ -388,12 +388,17 @@ impl Partition {
 
     /// Whether the batch at `index` must wait because a batch from another spool is in flight.
     pub(super) fn follows_other_spool(&self, index: usize) -> bool {
-        self.awaits_other_spool(self.batches[index].batch.selection.spool)
+        self.in_flight_outside(self.batches[index].batch.selection.spool).next().is_some()
     }
 
-    /// Whether a batch that is not from `spool` is in flight.
-    pub(super) fn awaits_other_spool(&self, spool: SpoolId) -> bool {
-        self.batches.iter().any(|it| it.flight.is_some() && it.batch.selection.spool != spool)
+    /// Whether a batch without keys that is not from `spool` is in flight.
+    pub(super) fn awaits_unkeyed_outside(&self, spool: SpoolId) -> bool {
+        self.in_flight_outside(spool).any(|it| !it.is_keyed())
+    }
+
+    fn in_flight_outside(&self, spool: SpoolId) -> impl Iterator<Item = &PartitionBatch> {
+        let in_flight = self.batches.iter().filter(|it| it.flight.is_some());
+        in_flight.filter(move |it| it.batch.selection.spool != spool)
     }
 
     /// Adds a batch after all others, and returns its index.
